@@ -8,37 +8,72 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+
+	"github.com/hashicorp/go-hclog"
 
 	"redflag/api"
 	"redflag/p2p/contentstore"
 )
 
-// Quota returns how many bytes the cache of packages and images may use on the disk.
-func (f *Fetcher) Quota() int64 { return f.cfg.Limits.Settings().Bytes(api.SettingAgentMirror) }
+// cache stores packages, lists, parts of images and deltas by their SHA-256, within a quota. It is safe for concurrent use, and
+// has no lock of its own: store, fetches and pins each have theirs.
+type cache struct {
+	dataDir  string
+	settings func() api.Settings
+	free     func() int64                // see Config.Free
+	stored   func(infoHash string) int64 // the bytes that a swarm has written
 
-// Add stores content from a source outside the mesh. It returns an error if the bytes do not
+	store   *contentstore.Store
+	fetches *contentstore.Fetches // runs one download of each file
+	pins    *pins
+	isBase  atomic.Pointer[func(sha256 string) bool] // see Fetcher.KeepBases
+	public  sync.Map                                 // the SHA-256 of each part of an image that a registry has sent without credentials
+}
+
+// openCache opens the cache in the agent's data directory. The caller must close its fetches.
+func openCache(cfg Config, log hclog.Logger) (_ *cache, err error) {
+	ca := &cache{dataDir: cfg.DataDir, settings: cfg.Limits.Settings, free: cfg.Free, stored: cfg.Swarm.Stored, pins: loadPins(cfg.Journal)}
+	ca.store, err = contentstore.Open(contentstore.Config{
+		Dir: filepath.Join(cfg.DataDir, "mirror"), Swarm: storeSwarm{cfg.Swarm}, Quota: ca.capacity, Pinned: ca.pins.has,
+		Free: cfg.Free, Logger: log,
+		IsBase: func(sha256 string) bool { is := ca.isBase.Load(); return is != nil && (*is)(sha256) },
+	})
+	if err != nil {
+		return nil, err
+	}
+	ca.fetches = contentstore.NewFetches(contentstore.FetchesConfig{Store: ca.store, Logger: log})
+	return ca, nil
+}
+
+// quota returns how many bytes the cache of packages and images may use on the disk.
+func (ca *cache) quota() int64 { return ca.settings().Bytes(api.SettingAgentMirror) }
+
+// add stores content from a source outside the mesh. It returns an error if the bytes do not
 // match c.
-func (f *Fetcher) Add(ctx context.Context, c api.Content, from io.Reader) error {
-	release, err := f.store.Reserve(c.SHA256, c.Size)
+func (ca *cache) add(ctx context.Context, c api.Content, from io.Reader) error {
+	release, err := ca.store.Reserve(c.SHA256, c.Size)
 	if err != nil {
 		return err
 	}
 	defer release()
-	return f.addWritten(ctx, c, func(w io.Writer) error { _, err := io.Copy(w, io.LimitReader(from, c.Size+1)); return err })
+	return ca.addWritten(ctx, c, func(w io.Writer) error { _, err := io.Copy(w, io.LimitReader(from, c.Size+1)); return err })
 }
 
 // verifyAndAdd returns a function that reads a file, verifies that it is c, and adds it to the cache. The bytes count as
 // progress.
-func (f *Fetcher) verifyAndAdd(ctx context.Context, c api.Content, p *contentstore.Progress) func(io.Reader) error {
+func (ca *cache) verifyAndAdd(ctx context.Context, c api.Content, p *contentstore.Progress) func(io.Reader) error {
 	return func(r io.Reader) error {
-		return f.addWritten(ctx, c, func(w io.Writer) error { _, err := io.Copy(progressWriter{w, p}, r); return err })
+		return ca.addWritten(ctx, c, func(w io.Writer) error { _, err := io.Copy(progressWriter{w, p}, r); return err })
 	}
 }
 
 // addWritten adds the bytes that fill writes to the cache, if they have the size and hash of c. The caller has reserved the
 // room.
-func (f *Fetcher) addWritten(ctx context.Context, c api.Content, fill func(io.Writer) error) error {
-	file, err := f.store.CreatePartial(c.SHA256)
+func (ca *cache) addWritten(ctx context.Context, c api.Content, fill func(io.Writer) error) error {
+	file, err := ca.store.CreatePartial(c.SHA256)
 	if err != nil {
 		return fmt.Errorf("create content: %w", err)
 	}
@@ -50,8 +85,8 @@ func (f *Fetcher) addWritten(ctx context.Context, c api.Content, fill func(io.Wr
 		err = fmt.Errorf("%w: %s", contentstore.ErrCorrupt, c.SHA256)
 	}
 	err = errors.Join(err, ctx.Err(), file.Sync(), file.Close())
-	if err == nil && !f.Has(c) {
-		return f.store.AddFile(file.Name(), contentstore.ItemOf(c))
+	if err == nil && !ca.has(c) {
+		return ca.store.AddFile(file.Name(), contentstore.ItemOf(c))
 	}
 	return errors.Join(err, os.Remove(file.Name()))
 }

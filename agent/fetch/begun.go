@@ -86,36 +86,36 @@ func (d begunDeltas) expire() {
 
 // formFor returns the format in which to request the delta to a package: that of a download which has begun, or else the best
 // one for this machine.
-func (f *Fetcher) formFor(c api.Content) deltaproto.Form {
-	if note, ok := f.begun.get(c); ok {
+func (r *rebuilds) formFor(c api.Content) deltaproto.Form {
+	if note, ok := r.begun.get(c); ok {
 		return note.Form
 	}
-	return f.formChoice(f.memoryWhenIdle()).Form()
+	return r.formChoice(r.memoryWhenIdle()).Form()
 }
 
 // applyWhenMemoryAllows calls apply, which rebuilds a file from a delta. If the machine lacks the memory, the function pauses and
 // tries again, for at most memoryPatience and as long as checkStillNeeded returns nil. Only the download of a command waits like
 // this. Other callers get contentstore.ErrHeld, which keeps them from fetching the whole file after the site has already paid for
 // the delta.
-func (f *Fetcher) applyWhenMemoryAllows(ctx context.Context, d *download, c api.Content, apply, checkStillNeeded func() error) error {
+func (r *rebuilds) applyWhenMemoryAllows(ctx context.Context, d *download, c api.Content, apply, checkStillNeeded func() error) error {
 	for {
 		err := apply()
-		note, ok := f.begun.get(c)
+		note, ok := r.begun.get(c)
 		if !ok || !errors.Is(err, rebuild.ErrMemory) {
 			return err
 		}
 		if note.ShortSince.IsZero() {
 			note.ShortSince = time.Now()
-			f.begun.put(c, note)
-			telemetry.For(ctx, f.log).Warn("delta waits for memory", "sha256", c.SHA256, "name", contentstore.ItemOf(c).Name, telemetry.KeyError, err)
+			r.begun.put(c, note)
+			telemetry.For(ctx, r.log).Warn("delta waits for memory", "sha256", c.SHA256, "name", contentstore.ItemOf(c).Name, telemetry.KeyError, err)
 		}
 		if time.Since(note.ShortSince).Abs() >= memoryPatience { // the clock may have been set back
 			return err
 		}
-		if d.job == nil && !f.mayWaitForLink(d) {
+		if d.job == nil && !r.jobs.mayWaitForLink(d) {
 			return fmt.Errorf("%w: %w; try again later, or set %s=%s", contentstore.ErrHeld, err, api.SettingAgentDeltas, api.DeltasNever)
 		}
-		end := f.beginPause(d, waits.Memory)
+		end := r.jobs.beginPause(d, waits.Memory)
 		slept := backoff.Sleep(ctx, memoryPause)
 		end()
 		if !slept {

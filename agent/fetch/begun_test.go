@@ -6,7 +6,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
@@ -24,17 +23,17 @@ func TestPaidDeltaWaitsForMemory(t *testing.T) {
 		notes.begin(kernel, form) // before a restart
 
 		began := time.Now()
-		f := &Fetcher{log: hclog.NewNullLogger(), begun: notes, rebuilding: make(chan struct{}, 1)}
-		f.fetches = contentstore.NewFetches(contentstore.FetchesConfig{})
-		f.cfg.Memory = func() (int64, bool) { return int64(time.Since(began).Minutes()) << 20, true }
+		f := offlineFetcher(t)
+		f.rebuilds.begun = notes
+		f.rebuilds.memory = func() (int64, bool) { return int64(time.Since(began).Minutes()) << 20, true }
 		job := f.Begin(api.Command{}, api.Transfer{}, f.log)
 		job.SetTerms(Terms{Packages: true, WaitsForLink: true})
-		require.Equal(t, form, f.formFor(kernel))
+		require.Equal(t, form, f.rebuilds.formFor(kernel))
 		ctx := t.Context()
 		apply := func(d *download, mib int64) error {
 			notes.begin(kernel, form)
 			fine := func() error { return nil }
-			return f.applyWhenMemoryAllows(ctx, d, kernel, func() error { return f.rebuildExclusively(ctx, rebuild.Needs{Memory: mib << 20}, fine) }, fine)
+			return f.rebuilds.applyWhenMemoryAllows(ctx, d, kernel, func() error { return f.rebuilds.rebuildExclusively(ctx, rebuild.Needs{Memory: mib << 20}, fine) }, fine)
 		}
 		require.ErrorIs(t, apply(&download{}, 60), contentstore.ErrHeld, "a person does not wait")
 
@@ -55,14 +54,13 @@ func TestPaidDeltaWaitsForMemory(t *testing.T) {
 
 func TestIdlePollsKeepTheReadingOfMemory(t *testing.T) {
 	spare := int64(8 << 30)
-	f := &Fetcher{}
-	f.cfg.Memory = func() (int64, bool) { return spare, true }
-	first := f.lastMemory()
+	f := &Fetcher{rebuilds: &rebuilds{memory: func() (int64, bool) { return spare, true }}}
+	first := f.rebuilds.lastMemory()
 	spare = 1 << 20
 	f.HandlePoll(&api.PollResponse{})
-	require.Equal(t, first, f.lastMemory())
+	require.Equal(t, first, f.rebuilds.lastMemory())
 	f.HandlePoll(&api.PollResponse{Commands: make([]api.Command, 1)})
-	require.Equal(t, spare, f.lastMemory())
+	require.Equal(t, spare, f.rebuilds.lastMemory())
 }
 
 func TestLighterFormOnlyIfItHelps(t *testing.T) {

@@ -22,21 +22,21 @@ const (
 )
 
 // fitsBeside reports whether the package c may be rebuilt while another rebuild runs.
-func (f *Fetcher) fitsBeside(c api.Content, needs rebuild.Needs) bool {
+func (r *rebuilds) fitsBeside(c api.Content, needs rebuild.Needs) bool {
 	small := c.Size <= maxBeside && memoryFor(needs) <= rebuild.ProgramMemory
-	return small && runtime.GOMAXPROCS(0) > 1 && min(f.memoryWhenIdle(), f.cfg.Free()-needs.Disk()) >= roomForTwo
+	return small && runtime.GOMAXPROCS(0) > 1 && min(r.memoryWhenIdle(), r.free()-needs.Disk()) >= roomForTwo
 }
 
 // rebuildInTurn calls run, which rebuilds a file, once no other rebuild is running. If fits is set, run may be called beside
 // one other rebuild, and learns of that. The machine must have the programs and the memory that needs lists.
-func (f *Fetcher) rebuildInTurn(ctx context.Context, needs rebuild.Needs, fits bool, run func(beside bool) error) error {
+func (r *rebuilds) rebuildInTurn(ctx context.Context, needs rebuild.Needs, fits bool, run func(beside bool) error) error {
 	var beside chan struct{} // a nil channel is never ready
-	if fits && len(f.rebuilding) > 0 {
-		beside = f.beside
+	if fits && len(r.turn) > 0 {
+		beside = r.beside
 	}
-	held := f.rebuilding
+	held := r.turn
 	select {
-	case f.rebuilding <- struct{}{}:
+	case r.turn <- struct{}{}:
 	case beside <- struct{}{}:
 		held = beside
 	case <-ctx.Done():
@@ -46,20 +46,20 @@ func (f *Fetcher) rebuildInTurn(ctx context.Context, needs rebuild.Needs, fits b
 	if err := checkPrograms(needs.Programs...); err != nil {
 		return err
 	}
-	if spare, known := f.cfg.Memory(); known {
+	if spare, known := r.memory(); known {
 		if err := checkMemory(memoryFor(needs), spare); err != nil {
 			return err
 		}
 	}
-	return run(held == f.beside)
+	return run(held == r.beside)
 }
 
 // besideScratch returns the common prefix of the temporary files of a rebuild that runs beside another one.
-func (f *Fetcher) besideScratch() string { return f.scratchPath() + ".beside" }
+func (r *rebuilds) besideScratch() string { return r.scratchPath() + ".beside" }
 
 // removeBesideScratch removes those files after a crash. An error only wastes some space.
-func (f *Fetcher) removeBesideScratch() {
-	left, _ := filepath.Glob(f.besideScratch() + "*")
+func (r *rebuilds) removeBesideScratch() {
+	left, _ := filepath.Glob(r.besideScratch() + "*")
 	for _, path := range left {
 		_ = os.RemoveAll(path)
 	}

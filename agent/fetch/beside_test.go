@@ -21,12 +21,14 @@ func TestOneSmallPackageIsRebuiltBesideAnother(t *testing.T) {
 		"little memory": {1 << 20, 1 << 30, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			f := &Fetcher{rebuilding: make(chan struct{}, 1), beside: make(chan struct{}, 1)}
-			f.cfg = Config{Free: always[int64](1 << 40), Memory: func() (int64, bool) { return tc.memory, true }}
+			r := &rebuilds{
+				turn: make(chan struct{}, 1), beside: make(chan struct{}, 1),
+				free: always[int64](1 << 40), memory: func() (int64, bool) { return tc.memory, true },
+			}
 			began := make(chan bool, 3)
 			for range cap(began) {
 				go func() {
-					_ = f.rebuildInTurn(t.Context(), rebuild.Needs{}, f.fitsBeside(api.Content{Size: tc.size}, rebuild.Needs{}), func(beside bool) error {
+					_ = r.rebuildInTurn(t.Context(), rebuild.Needs{}, r.fitsBeside(api.Content{Size: tc.size}, rebuild.Needs{}), func(beside bool) error {
 						began <- beside
 						<-t.Context().Done()
 						return nil

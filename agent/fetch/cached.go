@@ -36,12 +36,12 @@ type siteState struct {
 
 // getIntoCache makes room for a file in the cache, and downloads it from its cheapest source.
 func (f *Fetcher) getIntoCache(ctx context.Context, d *download, file File, p *contentstore.Progress) (Source, error) {
-	release, err := f.reserve(file.Content, file.base)
+	release, err := f.cache.reserve(file.Content, file.base)
 	if err != nil {
 		return tryNext, err
 	}
 	defer release()
-	defer f.register(d, file.Content, p)()
+	defer f.downloads.register(d, file.Content, p)()
 	ctx = f.cfg.Meter.WithPurpose(ctx, file.purpose()) // a trace that counts the bytes of connections
 	c := &cachedFile{Fetcher: f, file: file, download: d, progress: p}
 	if file.list != nil {
@@ -53,7 +53,7 @@ func (f *Fetcher) getIntoCache(ctx context.Context, d *download, file File, p *c
 	}
 	throughMesh := c.nodeErr == nil && from.Kind != LocalStore
 	if throughMesh && mayUploadToNodes(d, file, from) {
-		f.store.SetCommon(file.SHA256)
+		f.cache.store.SetCommon(file.SHA256)
 	}
 	f.cfg.Meter.Got(file.Size)
 	return from, nil
@@ -75,12 +75,12 @@ func mayUploadToNodes(d *download, file File, from Source) bool {
 
 // addToCache verifies what it reads, and adds it to the cache as the wanted file.
 func (c *cachedFile) addToCache(ctx context.Context) func(io.Reader) error {
-	return c.verifyAndAdd(ctx, c.file.Content, c.progress)
+	return c.cache.verifyAndAdd(ctx, c.file.Content, c.progress)
 }
 
 // countCopy counts the file as received from within the site.
 func (c *cachedFile) countCopy(size int64) {
-	c.recordUsage(c.file.purpose(), api.MirrorUsage{Contents: 1, FromPeers: size})
+	c.usage.recordUsage(c.file.purpose(), api.MirrorUsage{Contents: 1, FromPeers: size})
 }
 
 // stickHelps reports whether a USB stick has brought the file. While less than half of the file has been downloaded, a stick also
@@ -89,10 +89,10 @@ func (c *cachedFile) stickHelps(ctx context.Context) bool {
 	if c.file.isDelta { // the download of the delta's result checks the sticks itself
 		return false
 	}
-	if c.isOnStick(ctx, c.file.Content) {
+	if c.sticks.isOnStick(ctx, c.file.Content) {
 		return true
 	}
-	return c.progress.Done() < c.file.Size/2 && c.bestBase(ctx, c.file.Content, c.file.base) != c.file.base
+	return c.progress.Done() < c.file.Size/2 && c.sticks.bestBase(ctx, c.file.Content, c.file.base) != c.file.base
 }
 
 // fromLocalStore checks whether the file has reached the cache in another way since the download began. As the first source to be
@@ -100,7 +100,7 @@ func (c *cachedFile) stickHelps(ctx context.Context) bool {
 func (c *cachedFile) fromLocalStore(context.Context) (Source, error) {
 	c.inSite = siteState{}
 	c.nodeErr = nil
-	if c.Has(c.file.Content) {
+	if c.cache.has(c.file.Content) {
 		return Source{Kind: LocalStore}, nil
 	}
 	return tryNext, nil
@@ -108,7 +108,7 @@ func (c *cachedFile) fromLocalStore(context.Context) (Source, error) {
 
 // fromStick copies the file from a USB stick that a machine of the site has imported.
 func (c *cachedFile) fromStick(ctx context.Context) (Source, error) {
-	if c.file.secret || !c.copyFromStick(ctx, c.file.Content, c.addToCache(ctx)) {
+	if c.file.secret || !c.sticks.copyFromStick(ctx, c.file.Content, c.addToCache(ctx)) {
 		return tryNext, nil
 	}
 	c.countCopy(c.file.Size)
@@ -123,10 +123,10 @@ func (c *cachedFile) fromNeighbour(ctx context.Context) (Source, error) {
 		return tryNext, nil
 	}
 	site := &c.inSite
-	site.base = c.bestBase(ctx, content, c.file.base)
+	site.base = c.sticks.bestBase(ctx, content, c.file.base)
 	able := site.base != nil && content.Size >= deltaproto.LeastSize
 	if able {
-		site.whyWhole = c.checkMayRebuild(content, site.base)
+		site.whyWhole = c.deltas.checkMayRebuild(content, site.base)
 		able = site.whyWhole == nil
 	}
 	from, s := c.electAndCopy(ctx, able)
@@ -142,7 +142,7 @@ func (c *cachedFile) fromNeighbour(ctx context.Context) (Source, error) {
 // electAndCopy agrees with the neighbours on which machine rebuilds the file from a delta, and copies the file if a neighbour has
 // it. able says whether this machine could rebuild the file. The returned survey has the neighbours' last answers.
 func (c *cachedFile) electAndCopy(ctx context.Context, able bool) (Source, survey) {
-	s := c.electRebuilder(ctx, c.download, c.file.Content, able, c.addToCache(ctx))
+	s := c.elections.electRebuilder(ctx, c.download, c.file.Content, able, c.addToCache(ctx))
 	switch {
 	case s.role == roleLends:
 		c.countCopy(c.file.Size)
@@ -179,15 +179,15 @@ func (c *cachedFile) fromDelta(ctx context.Context) (Source, error) {
 		if ctx.Err() != nil {
 			return tryNext, context.Cause(ctx)
 		}
-		c.roles.Store(content.SHA256, roleRebuilds) // the download has cleared the role
+		c.elections.roles.Store(content.SHA256, roleRebuilds) // the download has cleared the role
 	}
-	err := c.getAsDelta(ctx, c.download, content, site.base, c.progress)
+	err := c.deltas.getAsDelta(ctx, c.download, content, site.base, c.progress)
 	own := c.file.base // to try next if the best base is from a stick
 	hasOther := own != nil && own != site.base
-	if err != nil && !errors.Is(err, contentstore.ErrHeld) && hasOther && c.checkMayRebuild(content, own) == nil {
-		err = c.getAsDelta(ctx, c.download, content, own, c.progress)
+	if err != nil && !errors.Is(err, contentstore.ErrHeld) && hasOther && c.deltas.checkMayRebuild(content, own) == nil {
+		err = c.deltas.getAsDelta(ctx, c.download, content, own, c.progress)
 	}
-	c.roles.Delete(content.SHA256)
+	c.elections.roles.Delete(content.SHA256)
 	site.whyWhole = err
 	switch {
 	case err == nil:
@@ -195,7 +195,7 @@ func (c *cachedFile) fromDelta(ctx context.Context) (Source, error) {
 		return Source{Kind: Delta}, nil
 	case errors.Is(err, contentstore.ErrHeld):
 		return tryNext, err
-	case isInterruption(err) && c.allNodesSilent():
+	case isInterruption(err) && c.reach.allNodesSilent():
 		return tryNext, gaveUpEarlyError{err}
 	}
 	return tryNext, nil
@@ -208,7 +208,7 @@ func (c *cachedFile) fromLeader(ctx context.Context) (Source, error) {
 	if !site.askLeader {
 		return tryNext, nil
 	}
-	if site.rebuilds && c.letNeighboursRebuild(ctx, site.survey, site.whyWhole) {
+	if site.rebuilds && letNeighboursRebuild(ctx, site.survey, site.whyWhole) {
 		from, s := c.electAndCopy(ctx, false)
 		if s.holder == "" {
 			from = c.copySmall(ctx, s)
@@ -218,7 +218,7 @@ func (c *cachedFile) fromLeader(ctx context.Context) (Source, error) {
 		}
 	}
 	if site.whyWhole != nil && ctx.Err() == nil {
-		c.recordNoDelta(ctx, c.file.Content, site.whyWhole)
+		c.usage.recordNoDelta(ctx, c.file.Content, site.whyWhole)
 	}
 	if site.survey.holder != "" {
 		return tryNext, nil
@@ -231,9 +231,9 @@ func (c *cachedFile) fromLeader(ctx context.Context) (Source, error) {
 func (c *cachedFile) fromNode(ctx context.Context) (from Source, err error) {
 	file := c.file
 	err = c.withinDataCap(ctx, nil, file.purpose(), c.costFromNode(file), func(ctx context.Context) error {
-		c.fromNodes.Store(file.SHA256, file.purpose())
-		defer c.fromNodes.Delete(file.SHA256)
-		return c.retryOverLink(ctx, c.download, func(ctx context.Context) (err error) {
+		c.downloads.fromNodes.Store(file.SHA256, file.purpose())
+		defer c.downloads.fromNodes.Delete(file.SHA256)
+		return c.reach.retryOverLink(ctx, c.download, func(ctx context.Context) (err error) {
 			from, err = c.pullFromNodes(ctx, c.download, file, c.progress)
 			return err
 		})
@@ -241,11 +241,11 @@ func (c *cachedFile) fromNode(ctx context.Context) (from Source, err error) {
 	if err == nil {
 		c.recordLinkBytes(ctx, file, file.Size)
 	}
-	c.roles.CompareAndDelete(file.SHA256, roleAsks)
+	c.elections.roles.CompareAndDelete(file.SHA256, roleAsks)
 	switch {
 	case isFinal(ctx, err):
 		return from, err
-	case !c.mayWaitForLink(c.download):
+	case !c.jobs.mayWaitForLink(c.download):
 		return tryNext, gaveUpEarlyError{err}
 	}
 	c.nodeErr = err

@@ -18,9 +18,9 @@ import (
 
 // highestPriority returns the highest priority among the jobs that need files for purpose (packages or images). Without such a
 // job it returns link.Normal and false.
-func (f *Fetcher) highestPriority(purpose meter.Purpose) (link.Priority, bool) {
+func (js *jobs) highestPriority(purpose meter.Purpose) (link.Priority, bool) {
 	var scans, others []link.Priority
-	f.eachJob(nil, purpose, func(j *Job) {
+	js.eachJob(nil, purpose, func(j *Job) {
 		if j.cmd.Kind == api.KindScan {
 			scans = append(scans, j.terms.Priority)
 		} else {
@@ -39,8 +39,8 @@ func (f *Fetcher) highestPriority(purpose meter.Purpose) (link.Priority, bool) {
 }
 
 // priority returns the priority with which a package or an image competes for the site's data cap.
-func (f *Fetcher) priority(purpose meter.Purpose) link.Priority {
-	p, hasJob := f.highestPriority(purpose)
+func (js *jobs) priority(purpose meter.Purpose) link.Priority {
+	p, hasJob := js.highestPriority(purpose)
 	if !hasJob && purpose == meter.Images { // an engine would go to the registry, where nothing is shared or counted
 		return link.Urgent
 	}
@@ -50,8 +50,8 @@ func (f *Fetcher) priority(purpose meter.Purpose) link.Priority {
 // postpone stops the commands whose download does not fit into the monthly data cap, and returns the error to show to a package
 // manager. An urgent command goes on, and only records that it exceeds the cap. The parameter owner selects the affected job. If
 // owner is nil, all jobs that need files for purpose are affected.
-func (f *Fetcher) postpone(owner *Job, purpose meter.Purpose, held *link.OverDataCapError) error {
-	f.eachJob(owner, purpose, func(j *Job) {
+func (js *jobs) postpone(owner *Job, purpose meter.Purpose, held *link.OverDataCapError) error {
+	js.eachJob(owner, purpose, func(j *Job) {
 		switch {
 		case j.cmd.Kind == api.KindScan: // a scan goes on, and reports the lists that it could not get
 		case j.terms.Priority == link.Urgent:
@@ -76,7 +76,7 @@ func (f *Fetcher) withinDataCap(ctx context.Context, owner *Job, purpose meter.P
 		err = fetch(ctx)
 	}
 	if held, ok := errors.AsType[*link.OverDataCapError](errors.Join(err, context.Cause(ctx))); ok && err != nil {
-		return f.postpone(owner, purpose, held)
+		return f.jobs.postpone(owner, purpose, held)
 	}
 	return err
 }
@@ -84,11 +84,11 @@ func (f *Fetcher) withinDataCap(ctx context.Context, owner *Job, purpose meter.P
 // costFromNode describes the download of a file from a node, so that the download can be checked against the site's data cap.
 func (f *Fetcher) costFromNode(file File) link.Download {
 	c := file.Content
-	cost := link.Download{Name: c.SHA256, Priority: f.priority(file.purpose()), Missing: func() int64 { return max(0, c.Size-max(f.bytesInSwarm(c), f.bytesInPart(c))) }}
+	cost := link.Download{Name: c.SHA256, Priority: f.jobs.priority(file.purpose()), Missing: func() int64 { return max(0, c.Size-max(f.cache.bytesInSwarm(c), f.cache.bytesInPart(c))) }}
 	if !file.secret {
-		cost.Imported = func(ctx context.Context) bool { return f.stickHas(ctx, c) }
+		cost.Imported = func(ctx context.Context) bool { return f.sticks.stickHas(ctx, c) }
 		cost.InSite = func(ctx context.Context) bool { // a neighbour with a small file would already have sent it
-			return f.nodeInSiteHas(ctx, c) || (c.Size > api.SmallContent && f.inSwarmOfSite(ctx, c))
+			return f.nodeInSiteHas(ctx, c) || (c.Size > api.SmallContent && f.neighbours.inSwarmOfSite(ctx, c))
 		}
 	}
 	return cost
@@ -108,8 +108,8 @@ func Package(p api.PatchPackage, request func(api.PatchPackage) local.Request) N
 
 // inSwarmOfSite reports whether a neighbour has a large file or is downloading it. In that case the file already counts against
 // the site's data cap.
-func (f *Fetcher) inSwarmOfSite(ctx context.Context, c api.Content) bool {
-	s := f.survey(ctx, c, nil)
+func (n *neighbours) inSwarmOfSite(ctx context.Context, c api.Content) bool {
+	s := n.survey(ctx, c, nil)
 	return s.holder != "" && s.role == ""
 }
 
@@ -140,7 +140,7 @@ func (f *Fetcher) Afford(ctx context.Context, purpose meter.Purpose, files []Nee
 	if held == nil {
 		return nil
 	}
-	err := f.postpone(nil, purpose, held)
+	err := f.jobs.postpone(nil, purpose, held)
 	if d.Priority == link.Urgent {
 		return nil
 	}
@@ -162,14 +162,14 @@ func (f *Fetcher) estimateLinkBytes(ctx context.Context, purpose meter.Purpose, 
 	described := file.Describe(ctx)
 	own := described.base
 	d := commandDownload(purpose, File{Token: described.Token})
-	b := f.bestBase(ctx, file.Content, own)
-	if b == nil || f.checkMayRebuild(file.Content, b) != nil {
+	b := f.sticks.bestBase(ctx, file.Content, own)
+	if b == nil || f.deltas.checkMayRebuild(file.Content, b) != nil {
 		return file.Size
 	}
-	form := f.formFor(file.Content)
-	a, err := f.requestDelta(ctx, d, file.Content, b, form)
-	if err != nil && own != nil && own != b && f.checkMayRebuild(file.Content, own) == nil {
-		a, err = f.requestDelta(ctx, d, file.Content, own, form)
+	form := f.rebuilds.formFor(file.Content)
+	a, err := f.deltas.requestDelta(ctx, d, file.Content, b, form)
+	if err != nil && own != nil && own != b && f.deltas.checkMayRebuild(file.Content, own) == nil {
+		a, err = f.deltas.requestDelta(ctx, d, file.Content, own, form)
 	}
 	if err == nil {
 		size := a.Delta.Size
@@ -178,7 +178,7 @@ func (f *Fetcher) estimateLinkBytes(ctx context.Context, purpose meter.Purpose, 
 		}
 		return size
 	}
-	for range f.usableNodes() { // a node answers, and has no delta
+	for range f.reach.usableNodes() { // a node answers, and has no delta
 		return file.Size
 	}
 	// No node answers. Assume that a delta exists: otherwise the command would wait until the whole file fits into the data cap,
@@ -194,7 +194,7 @@ func (f *Fetcher) totalCost(purpose meter.Purpose, files []Needed, sizes []int64
 		size += s + meter.PerFile(s, 1) // assume that no neighbour fetches the file at the same time
 	}
 	return link.Download{
-		Name: fmt.Sprint(purpose, size), Priority: f.priority(purpose), Missing: func() int64 { return size },
+		Name: fmt.Sprint(purpose, size), Priority: f.jobs.priority(purpose), Missing: func() int64 { return size },
 		InSite: func(ctx context.Context) bool {
 			return !slices.ContainsFunc(files, func(file Needed) bool { return !f.siteHas(ctx, file.Content) })
 		},
@@ -202,8 +202,8 @@ func (f *Fetcher) totalCost(purpose meter.Purpose, files []Needed, sizes []int64
 }
 
 // stickHas reports whether an imported USB stick has a file, and the cache has room for it.
-func (f *Fetcher) stickHas(ctx context.Context, c api.Content) bool {
-	return c.Size <= min(f.capacity(), f.cfg.Free()) && f.isOnStick(ctx, c)
+func (s *sticks) stickHas(ctx context.Context, c api.Content) bool {
+	return c.Size <= min(s.cache.capacity(), s.cache.free()) && s.isOnStick(ctx, c)
 }
 
 // nodeInSiteHas reports whether the agent's node is inside the site and has a file.
@@ -214,5 +214,5 @@ func (f *Fetcher) nodeInSiteHas(ctx context.Context, c api.Content) bool {
 // siteHas reports whether a file is within the site: in this machine's cache, on an imported USB stick, at a neighbour, or at a
 // node inside the site.
 func (f *Fetcher) siteHas(ctx context.Context, c api.Content) bool {
-	return f.Has(c) || f.stickHas(ctx, c) || f.survey(ctx, c, nil).holder != "" || f.nodeInSiteHas(ctx, c)
+	return f.cache.has(c) || f.sticks.stickHas(ctx, c) || f.neighbours.survey(ctx, c, nil).holder != "" || f.nodeInSiteHas(ctx, c)
 }

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/hashicorp/go-hclog"
+
 	"redflag/api"
 	"redflag/internal/base/durable"
 	"redflag/internal/base/telemetry"
@@ -68,27 +70,41 @@ type base struct {
 	images [][]api.Content
 }
 
+// deltas gets files for the cache as deltas: it asks a node for a delta, downloads it and applies it. It has no state of its own,
+// and is safe for concurrent use. Payloads do not use it, because their deltas are signed and come from the swarm.
+type deltas struct {
+	cache      *cache
+	rebuilds   *rebuilds
+	reach      *reachability
+	neighbours *neighbours
+	sticks     *sticks
+	usage      *usage
+	// startOrJoin downloads a delta into the cache like any other file. See Fetcher.startOrJoin.
+	startOrJoin func(context.Context, *download, File) (api.ContentState, error)
+	log         hclog.Logger
+}
+
 // KeepBases tells the cache which files are likely bases of future deltas, so that it evicts them last.
-func (f *Fetcher) KeepBases(isBase func(sha256 string) bool) { f.isBase.Store(&isBase) }
+func (f *Fetcher) KeepBases(isBase func(sha256 string) bool) { f.cache.isBase.Store(&isBase) }
 
 // checkDeltaPaysOff returns an error unless it is worthwhile to rebuild a file from a delta. size is the file's size, and saving
 // is how many bytes the delta saves on the link. If program is true, the rebuild needs xz or zstd, so the memory for that program
 // is checked too.
-func (f *Fetcher) checkDeltaPaysOff(size, saving int64, program bool) error {
-	if err := f.checkWorthRebuilding(size, saving, program); err != nil || !program {
+func (r *rebuilds) checkDeltaPaysOff(size, saving int64, program bool) error {
+	if err := r.checkWorthRebuilding(size, saving, program); err != nil || !program {
 		return err
 	}
-	return checkMemory(rebuild.LeastProgramMemory, f.memoryWhenIdle())
+	return checkMemory(rebuild.LeastProgramMemory, r.memoryWhenIdle())
 }
 
 // checkWorthRebuilding returns an error unless the settings allow deltas, and a rebuild takes less time than the download that
 // it saves. program says that the rebuild needs xz or zstd. Memory is not checked.
-func (f *Fetcher) checkWorthRebuilding(size, saving int64, program bool) error {
+func (r *rebuilds) checkWorthRebuilding(size, saving int64, program bool) error {
 	perMB := rebuild.TimeWithTokens
 	if program {
 		perMB = rebuild.TimeWithProgram
 	}
-	choice := f.linkChoice()
+	choice := r.linkChoice()
 	switch {
 	case choice.Mode == api.DeltasNever:
 		return errOff
@@ -106,14 +122,14 @@ func (f *Fetcher) checkWorthRebuilding(size, saving int64, program bool) error {
 // mustSaveBytes reports whether bytes on the site's link should be saved, even if downloads seem fast. That is so on a metered
 // link. It is also so if the agent uses a node inside the site that fetches on demand, because downloads from that node only show
 // the speed of the local network.
-func (f *Fetcher) mustSaveBytes() bool { return f.cfg.Metered() || f.cfg.Nodes.OnDemand() }
+func (r *rebuilds) mustSaveBytes() bool { return r.metered() || r.onDemand() }
 
 // checkMayRebuild returns an error unless this machine should ask for a delta from the base b to the file c: the delta must pay
 // off, and the base must be here.
-func (f *Fetcher) checkMayRebuild(c api.Content, b *base) error {
-	pays := f.checkDeltaPaysOff
-	if f.begun.has(c) {
-		pays = f.checkWorthRebuilding
+func (dl *deltas) checkMayRebuild(c api.Content, b *base) error {
+	pays := dl.rebuilds.checkDeltaPaysOff
+	if dl.rebuilds.begun.has(c) {
+		pays = dl.rebuilds.checkWorthRebuilding
 	}
 	switch err := pays(c.Size, deltaproto.ExpectedSaving(c.Size), b.installed != nil || b.archive != nil); {
 	case err != nil:
@@ -123,7 +139,7 @@ func (f *Fetcher) checkMayRebuild(c api.Content, b *base) error {
 	case b.onStick:
 	case b.file.SHA256 == "":
 		return errNoLayer
-	case !f.Has(b.file):
+	case !dl.cache.has(b.file):
 		return errEvicted
 	}
 	return nil
@@ -159,107 +175,107 @@ func checkPrograms(names ...string) error {
 }
 
 // rebuildExclusively is rebuildInTurn for work that never runs beside the rebuild whose turn it is.
-func (f *Fetcher) rebuildExclusively(ctx context.Context, needs rebuild.Needs, run func() error) error {
-	return f.rebuildInTurn(ctx, needs, false, func(bool) error { return run() })
+func (r *rebuilds) rebuildExclusively(ctx context.Context, needs rebuild.Needs, run func() error) error {
+	return r.rebuildInTurn(ctx, needs, false, func(bool) error { return run() })
 }
 
 // scratchPath returns the path of the temporary file that a rebuild uses.
-func (f *Fetcher) scratchPath() string { return filepath.Join(f.cfg.DataDir, "mirror", "scratch") }
+func (r *rebuilds) scratchPath() string { return filepath.Join(r.dir, "scratch") }
 
 // getAsDelta requests a delta from the base b to the file c, and rebuilds c with that delta. Some deltas unpack a kernel image,
 // which can fail on this machine. After such a failure, getAsDelta tries a simpler delta. The caller has reserved room for c.
-func (f *Fetcher) getAsDelta(ctx context.Context, d *download, c api.Content, b *base, p *contentstore.Progress) error {
-	o, err := f.requestDelta(ctx, d, c, b, f.formFor(c))
+func (dl *deltas) getAsDelta(ctx context.Context, d *download, c api.Content, b *base, p *contentstore.Progress) error {
+	o, err := dl.requestDelta(ctx, d, c, b, dl.rebuilds.formFor(c))
 	if err != nil {
 		return err
 	}
-	err = f.fetchAndApply(ctx, d, o, b, p)
+	err = dl.fetchAndApply(ctx, d, o, b, p)
 	if ctx.Err() != nil || !o.mayBeDueToKernelImage(err) {
 		return err
 	}
-	o, err = f.requestDelta(ctx, d, c, b, deltaproto.Compact) // still far cheaper than the whole file
+	o, err = dl.requestDelta(ctx, d, c, b, deltaproto.Compact) // still far cheaper than the whole file
 	if err != nil {
 		return err
 	}
-	return f.fetchAndApply(ctx, d, o, b, p)
+	return dl.fetchAndApply(ctx, d, o, b, p)
 }
 
 // fetchAndApply downloads the delta that a node has offered, applies it to the base b, and adds the result to the cache. It
 // tells the node if the delta is wrong.
-func (f *Fetcher) fetchAndApply(ctx context.Context, d *download, o *offered, b *base, p *contentstore.Progress) error {
+func (dl *deltas) fetchAndApply(ctx context.Context, d *download, o *offered, b *base, p *contentstore.Progress) error {
 	c := o.req.Result
 	if o.unproven {
-		done, err := f.zstdTrials.of(c).begin(ctx, f.bytesAtStake(o))
+		done, err := dl.rebuilds.zstdTrials.of(c).begin(ctx, dl.rebuilds.bytesAtStake(o))
 		if err != nil {
 			return err
 		}
 		defer done()
 	}
 	if o.req.Installed != nil {
-		f.begun.begin(c, o.Form.Known())
+		dl.rebuilds.begun.begin(c, o.Form.Known())
 	}
-	if err := f.fetchDelta(ctx, d, o.node, o.Delta, c.Restricted()); err != nil {
+	if err := dl.fetchDelta(ctx, d, o.node, o.Delta, c.Restricted()); err != nil {
 		return fmt.Errorf("get the delta: %w", err)
 	}
 	opened := false // a delta that this machine's disk has damaged may be good for the others
-	err := f.store.Section(o.Delta.SHA256, func(patch *io.SectionReader) error {
+	err := dl.cache.store.Section(o.Delta.SHA256, func(patch *io.SectionReader) error {
 		opened = true
-		apply := func() error { return f.applyInTurn(ctx, o, b, patch, p) }
-		return f.applyWhenMemoryAllows(ctx, d, c, apply, func() error { return f.checkStillNeeded(ctx, c) })
+		apply := func() error { return dl.applyInTurn(ctx, o, b, patch, p) }
+		return dl.rebuilds.applyWhenMemoryAllows(ctx, d, c, apply, func() error { return dl.checkStillNeeded(ctx, c) })
 	})
 	if ctx.Err() != nil || errors.Is(err, contentstore.ErrHeld) {
 		return err // the next fetch finds the delta
 	}
-	f.begun.end(c)
-	f.abandonRebuild(c)
-	_ = f.store.Remove(o.Delta.SHA256) // after an error, the cache evicts the delta later
+	dl.rebuilds.begun.end(c)
+	dl.rebuilds.abandonRebuild(c)
+	_ = dl.cache.store.Remove(o.Delta.SHA256) // after an error, the cache evicts the delta later
 	if opened && slices.Contains(o.Needs.Programs, "zstd") {
-		f.zstdTrials.of(c).record(err)
+		dl.rebuilds.zstdTrials.of(c).record(err)
 	}
 	if opened && isDeltaWrong(err) {
 		if o.unproven { // the delta may be good for machines with another zstd
 			return fmt.Errorf("%w: the zstd of this machine writes other bytes", rebuild.ErrOtherBytes)
 		}
 		o.req.Failed = true
-		_, _ = f.postDelta(ctx, d, o.node, &o.req) // if this report is lost, the next machine sends one
+		_, _ = dl.postDelta(ctx, d, o.node, &o.req) // if this report is lost, the next machine sends one
 	}
 	if err == nil {
-		f.recordUsage(meter.OfContent(c.Restricted()), api.MirrorUsage{Rebuilt: 1, Saved: c.Size - o.Delta.Size})
-		telemetry.For(ctx, f.log).Info("content rebuilt from a delta", "sha256", c.SHA256, "bytes", c.Size, "delta_bytes", o.Delta.Size, "form", string(o.Form.Known()))
+		dl.usage.recordUsage(meter.OfContent(c.Restricted()), api.MirrorUsage{Rebuilt: 1, Saved: c.Size - o.Delta.Size})
+		telemetry.For(ctx, dl.log).Info("content rebuilt from a delta", "sha256", c.SHA256, "bytes", c.Size, "delta_bytes", o.Delta.Size, "form", string(o.Form.Known()))
 	}
 	return err
 }
 
 // applyInTurn waits for the turn of a rebuild, checks again that the delta is worth applying, and applies it.
-func (f *Fetcher) applyInTurn(ctx context.Context, o *offered, b *base, patch *io.SectionReader, p *contentstore.Progress) (err error) {
+func (dl *deltas) applyInTurn(ctx context.Context, o *offered, b *base, patch *io.SectionReader, p *contentstore.Progress) (err error) {
 	c := o.req.Result
 	// the node may have understated the needs
 	o.Needs, err = rebuild.ReadNeeds(io.NewSectionReader(patch, 0, patch.Size()), c.Size)
 	if err != nil {
 		return err
 	}
-	return f.rebuildInTurn(ctx, o.Needs, b.installed != nil && f.fitsBeside(c, o.Needs), func(beside bool) error {
+	return dl.rebuilds.rebuildInTurn(ctx, o.Needs, b.installed != nil && dl.rebuilds.fitsBeside(c, o.Needs), func(beside bool) error {
 		// Check again: time has passed, and the delta's download may have shown that the link is fast.
-		if err := f.checkCanApply(c, o.Answer, c.Size); err != nil {
+		if err := dl.checkCanApply(c, o.Answer, c.Size); err != nil {
 			return err
 		}
 		apply := func(pieces string) error {
-			return f.applyToBase(ctx, &o.req, b, io.NewSectionReader(patch, 0, patch.Size()), p, pieces)
+			return dl.applyToBase(ctx, &o.req, b, io.NewSectionReader(patch, 0, patch.Size()), p, pieces)
 		}
 		if beside {
 			return apply("")
 		}
-		return f.interrupted.resume(ctx, c, apply)
+		return dl.rebuilds.interrupted.resume(ctx, c, apply)
 	})
 }
 
 // checkStillNeeded returns an error if a rebuild that waits for memory should be given up. Either a neighbour has the file by
 // now, or the rebuild no longer pays off.
-func (f *Fetcher) checkStillNeeded(ctx context.Context, c api.Content) error {
-	if s := f.survey(ctx, c, nil); s.holder != "" && s.role != roleRebuilds {
+func (dl *deltas) checkStillNeeded(ctx context.Context, c api.Content) error {
+	if s := dl.neighbours.survey(ctx, c, nil); s.holder != "" && s.role != roleRebuilds {
 		return errOvertaken
 	}
-	return f.checkWorthRebuilding(c.Size, c.Size, true)
+	return dl.rebuilds.checkWorthRebuilding(c.Size, c.Size, true)
 }
 
 // isDeltaWrong reports whether a rebuild has failed because its delta is wrong, and not because of this machine.
@@ -269,26 +285,26 @@ func isDeltaWrong(err error) bool {
 
 // checkCanApply returns an error unless this machine has the disk space and the programs for a delta, and the rebuild is worth
 // the bytes that it saves.
-func (f *Fetcher) checkCanApply(c api.Content, a deltaproto.Answer, saving int64) error {
-	free := f.cfg.Free()
+func (dl *deltas) checkCanApply(c api.Content, a deltaproto.Answer, saving int64) error {
+	free := dl.cache.free()
 	room := free - c.Size
-	if !f.Has(a.Delta) {
+	if !dl.cache.has(a.Delta) {
 		room -= a.Delta.Size
 	}
 	if a.Needs.Disk() > room {
 		return fmt.Errorf("%w: the disk has %s free", errUnable, api.Bytes(max(free, 0)))
 	}
-	return cmp.Or(f.checkWorthRebuilding(c.Size, saving, len(a.Needs.Programs) > 0), checkPrograms(a.Needs.Programs...))
+	return cmp.Or(dl.rebuilds.checkWorthRebuilding(c.Size, saving, len(a.Needs.Programs) > 0), checkPrograms(a.Needs.Programs...))
 }
 
 // fetchDelta downloads a delta into the cache like any other file, because several machines of a large site may need it. node is
 // the address of the node that has offered it. secret means that the delta rebuilds a layer of a container image. Neighbours must
 // not be asked for such a delta.
-func (f *Fetcher) fetchDelta(ctx context.Context, d *download, node string, delta api.Content, secret bool) error {
+func (dl *deltas) fetchDelta(ctx context.Context, d *download, node string, delta api.Content, secret bool) error {
 	for {
-		state, err := f.startOrJoin(ctx, d, File{Content: delta, secret: secret, isDelta: true, offeredBy: node})
+		state, err := dl.startOrJoin(ctx, d, File{Content: delta, secret: secret, isDelta: true, offeredBy: node})
 		if ctx.Err() != nil {
-			f.fetches.StopUnwanted()
+			dl.cache.fetches.StopUnwanted()
 		}
 		if err != nil || state.Ready {
 			return err
@@ -298,20 +314,20 @@ func (f *Fetcher) fetchDelta(ctx context.Context, d *download, node string, delt
 
 // applyToBase applies a delta to an installed package or to a cached file, and adds the result to the cache. pieces is the
 // directory for the finished pieces, or "" for a rebuild that runs beside another one and keeps none.
-func (f *Fetcher) applyToBase(ctx context.Context, req *deltaproto.Request, b *base, patch io.Reader, p *contentstore.Progress, pieces string) (err error) {
+func (dl *deltas) applyToBase(ctx context.Context, req *deltaproto.Request, b *base, patch io.Reader, p *contentstore.Progress, pieces string) (err error) {
 	from := func(base rebuild.Base) error {
-		return f.addWritten(ctx, req.Result, func(w io.Writer) error {
+		return dl.cache.addWritten(ctx, req.Result, func(w io.Writer) error {
 			if pieces == "" {
-				return rebuild.Apply(ctx, progressWriter{w, p}, base, req.Result.Size, patch, f.besideScratch())
+				return rebuild.Apply(ctx, progressWriter{w, p}, base, req.Result.Size, patch, dl.rebuilds.besideScratch())
 			}
-			return rebuild.Resume(ctx, progressWriter{w, p}, base, req.Result.Size, patch, f.scratchPath(), pieces)
+			return rebuild.Resume(ctx, progressWriter{w, p}, base, req.Result.Size, patch, dl.rebuilds.scratchPath(), pieces)
 		})
 	}
 	if b.installed != nil {
 		err = from(rebuild.Unpacked(func(add func(*io.SectionReader) error) error { return b.installed.Each(ctx, req.Installed, add) }))
 	} else {
-		opening := f.store.Section(b.file.SHA256, func(file *io.SectionReader) error {
-			err = f.withFileAsBase(ctx, file, req.Installed, from)
+		opening := dl.cache.store.Section(b.file.SHA256, func(file *io.SectionReader) error {
+			err = dl.rebuilds.withFileAsBase(ctx, file, req.Installed, from)
 			return nil
 		})
 		if durable.DiskFailed(opening) {
@@ -329,16 +345,16 @@ func (f *Fetcher) applyToBase(ctx context.Context, req *deltaproto.Request, b *b
 
 // reserve makes room in the cache for the file c. If the cache has room for both c and its delta base b, reserve also protects b
 // from eviction. The caller must call release.
-func (f *Fetcher) reserve(c api.Content, b *base) (release func(), err error) {
+func (ca *cache) reserve(c api.Content, b *base) (release func(), err error) {
 	if b != nil && b.installed == nil && b.file.SHA256 != "" {
-		if letGo, err := f.store.Reserve(b.file.SHA256, 1); err == nil {
-			if release, err := f.store.Reserve(c.SHA256, c.Size); err == nil {
+		if letGo, err := ca.store.Reserve(b.file.SHA256, 1); err == nil {
+			if release, err := ca.store.Reserve(c.SHA256, c.Size); err == nil {
 				return func() { release(); letGo() }, nil
 			}
 			letGo()
 		}
 	}
-	return f.store.Reserve(c.SHA256, c.Size)
+	return ca.store.Reserve(c.SHA256, c.Size)
 }
 
 // progressWriter is a writer that reports each byte as the progress of a download.

@@ -16,12 +16,12 @@ import (
 func TestMachineWithoutSumsDoesNotOfferToRebuild(t *testing.T) {
 	tier.Programs(t, "xz")
 	f := offlineFetcher(t)
-	f.cfg.Memory = func() (int64, bool) { return 1 << 30, true }
+	f.rebuilds.memory = func() (int64, bool) { return 1 << 30, true }
 	c := api.Content{Size: 1 << 20}
 	b := &base{installed: &pkgbase.Installed{Package: pkgbase.Package{Name: "tool", Arch: "all"}, Admin: t.TempDir()}}
-	require.ErrorIs(t, f.checkMayRebuild(c, b), pkgbase.ErrChanged)
+	require.ErrorIs(t, f.deltas.checkMayRebuild(c, b), pkgbase.ErrChanged)
 	info := filepath.Join(b.installed.Admin, "info")
 	require.NoError(t, os.Mkdir(info, 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(info, "tool.md5sums"), nil, 0o600))
-	require.NoError(t, f.checkMayRebuild(c, b))
+	require.NoError(t, f.deltas.checkMayRebuild(c, b))
 }

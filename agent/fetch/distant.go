@@ -27,13 +27,13 @@ const (
 )
 
 // hasNoNeighbour reports whether this machine is the only one of its site.
-func (f *Fetcher) hasNoNeighbour(ctx context.Context) bool {
-	return len(f.cfg.Swarm.Neighbours(ctx)) == 0
+func (n *neighbours) hasNoNeighbour(ctx context.Context) bool {
+	return len(n.addrs(ctx)) == 0
 }
 
 // isAloneAndDistant reports whether this machine has no neighbour, and a long round trip to its node.
 func (f *Fetcher) isAloneAndDistant(ctx context.Context) bool {
-	return f.cfg.Nodes.SlowLink() && f.hasNoNeighbour(ctx)
+	return f.cfg.Nodes.SlowLink() && f.neighbours.hasNoNeighbour(ctx)
 }
 
 // Prepare connects to a distant node in the background, if the job is going to download a patch set from there. The caller
@@ -45,7 +45,7 @@ func (j *Job) Prepare(ctx context.Context) {
 	f := j.fetcher
 	go func() {
 		if f.isAloneAndDistant(ctx) {
-			_ = f.checkLink(f.cfg.Meter.WithPurpose(ctx, meter.Payloads)) // the download deals with a lost link
+			_ = f.reach.checkLink(f.cfg.Meter.WithPurpose(ctx, meter.Payloads)) // the download deals with a lost link
 		}
 	}()
 }
@@ -55,17 +55,17 @@ func (j *Job) Prepare(ctx context.Context) {
 func (f *Fetcher) bypassesSwarm(ctx context.Context, file File) bool {
 	c := file.Content
 	switch {
-	case c.Size <= api.SmallContent, c.Size > maxDirect, file.purpose() != meter.Packages, f.bytesInSwarm(c) > 0:
+	case c.Size <= api.SmallContent, c.Size > maxDirect, file.purpose() != meter.Packages, f.cache.bytesInSwarm(c) > 0:
 		return false
-	case f.bytesInPart(c) > 0:
-		return f.hasNoNeighbour(ctx)
+	case f.cache.bytesInPart(c) > 0:
+		return f.neighbours.hasNoNeighbour(ctx)
 	}
 	return f.isAloneAndDistant(ctx)
 }
 
 // bytesInPart returns how many bytes of a file have arrived with HTTP.
-func (f *Fetcher) bytesInPart(c api.Content) int64 {
-	part, err := os.Stat(f.store.PartOf(c))
+func (ca *cache) bytesInPart(c api.Content) int64 {
+	part, err := os.Stat(ca.store.PartOf(c))
 	if err != nil {
 		return 0
 	}
@@ -77,9 +77,9 @@ func (f *Fetcher) bytesInPart(c api.Content) int64 {
 func (f *Fetcher) directSource(ctx context.Context, addr string, d *download, file File) contentstore.Source {
 	from := f.nodeSource(ctx, addr, d, file)
 	from.Direct = &contentstore.Source{
-		Client: api.MemberClient(f.directHTTP, "https://"+addr), Patience: from.Patience,
+		Client: api.MemberClient(f.reach.directHTTP, "https://"+addr), Patience: from.Patience,
 		RequestLimiter: func(ctx context.Context) (func(), error) {
-			return f.direct.wait(ctx, file.Size, f.priorityFunc(file.purpose()), func() bool { return false })
+			return f.downloads.direct.wait(ctx, file.Size, f.jobs.priorityFunc(file.purpose()), func() bool { return false })
 		},
 	}
 	return from
@@ -93,7 +93,7 @@ func (p *payload) copyFromDistantNode(ctx context.Context) bool {
 	if !isSmallSet || p.missingBytes(target) < target.Length || !p.isAloneAndDistant(ctx) {
 		return false
 	}
-	for _, addr := range p.usableNodes() {
+	for _, addr := range p.reach.usableNodes() {
 		err := p.copyFromNode(ctx, addr)
 		if err != nil && ctx.Err() == nil {
 			p.job.log.Info("patch set not copied from the node, trying the swarm", telemetry.KeyError, err)
@@ -109,7 +109,7 @@ func (p *payload) copyFromNode(ctx context.Context, addr string) error {
 	defer watch.Stop()
 	length := p.Target.Length
 	b := make([]byte, length)
-	if err := p.nodeClient(addr).Range(ctx, "/v1/swarm/"+p.Target.Custom.InfoHash+"/data", 0, b); err != nil {
+	if err := p.reach.nodeClient(addr).Range(ctx, "/v1/swarm/"+p.Target.Custom.InfoHash+"/data", 0, b); err != nil {
 		return err
 	}
 	if err := p.storePublished(p.Target, bytes.NewReader(b)); err != nil {

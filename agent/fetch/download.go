@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -83,8 +84,8 @@ func (d *download) done() int64 {
 
 // mayWaitForLink reports whether the download of a package or layer should wait for a lost link instead of failing. That is so if
 // the download is for a command that may wait.
-func (f *Fetcher) mayWaitForLink(d *download) bool {
-	return d.forCommand.Load() && f.WaitsForLink(d.purpose)
+func (js *jobs) mayWaitForLink(d *download) bool {
+	return d.forCommand.Load() && js.waitsForLink(d.purpose)
 }
 
 // pause is a download that stands still, with the reason.
@@ -94,10 +95,27 @@ type pause struct {
 }
 
 // beginPause makes Job.Status report that a download waits, until the caller calls end.
-func (f *Fetcher) beginPause(d *download, reason api.WaitCode) (end func()) {
+func (js *jobs) beginPause(d *download, reason api.WaitCode) (end func()) {
 	p := &pause{d, reason}
-	f.pauses.Store(p, true)
-	return func() { f.pauses.Delete(p) }
+	js.pauses.Store(p, true)
+	return func() { js.pauses.Delete(p) }
+}
+
+// downloads knows which files are on their way into the cache, and lets the large ones take turns on the link. It is safe for
+// concurrent use. Its maps are by SHA-256 and need no lock, and each queue has its own.
+type downloads struct {
+	running    sync.Map // the runningDownload of each file
+	fromNodes  sync.Map // the meter.Purpose of each file that is being fetched from a node
+	unfinished sync.Map // the api.Transfer of each interrupted download, which counts once the file is here
+
+	inSwarm    queue        // of the large files that come from a swarm
+	direct     queue        // of the large files that bypass the swarm
+	linkTrials atomic.Int64 // how many packages have asked to measure the link
+}
+
+// newDownloads returns the downloads over a link whose current speed is given by speed.
+func newDownloads(speed func() api.Rate) *downloads {
+	return &downloads{inSwarm: queue{speed: speed}, direct: queue{speed: func() api.Rate { return 0 }, extra: directTurns - 1}}
 }
 
 // runningDownload is a download with the file as its first caller has described it.
@@ -107,11 +125,11 @@ type runningDownload struct {
 }
 
 // register lets later callers find the download of a file and read its progress, until the caller calls end.
-func (f *Fetcher) register(d *download, c api.Content, p *contentstore.Progress) (end func()) {
+func (ds *downloads) register(d *download, c api.Content, p *contentstore.Progress) (end func()) {
 	before := d.progress.Swap(p)
-	f.downloads.Store(c.SHA256, runningDownload{d, c})
+	ds.running.Store(c.SHA256, runningDownload{d, c})
 	return func() {
-		f.downloads.Delete(c.SHA256)
+		ds.running.Delete(c.SHA256)
 		d.progress.Store(before)
 	}
 }
@@ -119,8 +137,8 @@ func (f *Fetcher) register(d *download, c api.Content, p *contentstore.Progress)
 // joinAsCommand marks the running download of the file c as needed by a command, and gives it the command's origin server. It
 // does nothing if the first caller has described the file with another size or other origins. That caller may be a neighbour, and
 // a neighbour must not profit from this machine's login.
-func (f *Fetcher) joinAsCommand(command *download, c api.Content) {
-	running, _ := f.downloads.Load(c.SHA256)
+func (ds *downloads) joinAsCommand(command *download, c api.Content) {
+	running, _ := ds.running.Load(c.SHA256)
 	r, ok := running.(runningDownload)
 	if ok && r.content.Size == c.Size && slices.Equal(r.content.Origins, c.Origins) {
 		r.download.origin.CompareAndSwap(nil, command.origin.Load())
@@ -129,8 +147,8 @@ func (f *Fetcher) joinAsCommand(command *download, c api.Content) {
 }
 
 // downloadOf returns the running download of a file, or an empty one if there is none.
-func (f *Fetcher) downloadOf(c api.Content) *download {
-	running, _ := f.downloads.Load(c.SHA256)
+func (ds *downloads) downloadOf(c api.Content) *download {
+	running, _ := ds.running.Load(c.SHA256)
 	if r, ok := running.(runningDownload); ok {
 		return r.download
 	}
@@ -147,22 +165,22 @@ func (e gaveUpEarlyError) Unwrap() error { return e.error }
 // the file is ready. After answerWait it returns anyway, with the progress so far.
 func (f *Fetcher) startOrJoin(ctx context.Context, d *download, file File) (api.ContentState, error) {
 	c := file.Content
-	mayWaitForLink := f.mayWaitForLink(d)
+	mayWaitForLink := f.jobs.mayWaitForLink(d)
 	if mayWaitForLink {
-		f.joinAsCommand(d, c)
-	} else if f.downloadOf(c).waiting.Load() > 0 {
-		return api.ContentState{}, f.errNoNode()
+		f.downloads.joinAsCommand(d, c)
+	} else if f.downloads.downloadOf(c).waiting.Load() > 0 {
+		return api.ContentState{}, f.reach.errNoNode()
 	}
-	state, err := f.fetches.ObtainWith(ctx, c, answerWait, func(ctx context.Context, _ api.Content, p *contentstore.Progress) (string, error) {
+	state, err := f.cache.fetches.ObtainWith(ctx, c, answerWait, func(ctx context.Context, _ api.Content, p *contentstore.Progress) (string, error) {
 		from, err := f.getIntoCache(ctx, d, file, p)
 		return from.String(), err
 	})
 	if _, early := errors.AsType[gaveUpEarlyError](err); early && mayWaitForLink {
-		f.fetches.Forget(c.SHA256)
+		f.cache.fetches.Forget(c.SHA256)
 		err = nil // the caller asks again, which starts a new download for the command
 	}
 	if contentstore.IsNoLink(err) { // the link can return at any moment
-		f.fetches.Forget(c.SHA256)
+		f.cache.fetches.Forget(c.SHA256)
 	}
 	if err == nil && !state.Ready {
 		state.Progress = time.Now().UnixNano() // the fetcher watches the progress itself

@@ -13,10 +13,10 @@ import (
 func TestACommandJoinsOnlyAFetchOfTheSameOrigin(t *testing.T) {
 	private := api.Content{SHA256: "a1", Size: 9, Origins: []string{"https://registry.example.org/v2/shop/blobs/sha256:a1"}}
 	for _, first := range []api.Content{{SHA256: "a1", Size: 9}, private} {
-		f := &Fetcher{}
+		var ds downloads
 		neighbour := &download{}
-		end := f.register(neighbour, first, nil)
-		f.joinAsCommand(commandDownload(meter.Images, File{Origin: &Origin{Content: private, Private: true}}), private)
+		end := ds.register(neighbour, first, nil)
+		ds.joinAsCommand(commandDownload(meter.Images, File{Origin: &Origin{Content: private, Private: true}}), private)
 		require.Equal(t, len(first.Origins) > 0, neighbour.origin.Load() != nil)
 		end()
 	}

@@ -5,17 +5,13 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"golang.org/x/sync/singleflight"
 
 	"redflag/agent/cluster/nodes"
-	"redflag/agent/fetch/imported"
 	"redflag/agent/fetch/link"
 	"redflag/agent/fetch/swarm"
 	"redflag/agent/host/versions"
@@ -67,111 +63,58 @@ type Config struct {
 	Link        *link.Link      // optional
 }
 
-// Fetcher gets payloads, packages and images, and keeps them for the peers of this machine. It is safe for concurrent use.
+// Fetcher gets payloads, packages and images, and keeps them for the peers of this machine. It takes each file through its
+// sources, and serves the package managers. All that changes meanwhile belongs to one of its parts, so it has no lock of its own.
+// It is safe for concurrent use.
 type Fetcher struct {
-	cfg  Config
-	log  hclog.Logger
-	http *http.Client
+	cfg         Config
+	log         hclog.Logger
+	origins     *http.Client // for upstream repositories
+	forCommands net.Listener // the socket for the commands' package managers; nil if it could not be opened
 
-	forCommands net.Listener // nil if it could not be opened
-
-	directHTTP *http.Client // for the large files that bypass the swarm
-	origins    *http.Client
-	neighbours *http.Client
-	fromNodes  sync.Map // the meter.Purpose of each file that is being fetched from a node, by SHA-256
-	unfinished sync.Map // the api.Transfer of each interrupted download, which counts once the file is here, by SHA-256
-	roles      sync.Map // the role of this machine for each file that it may rebuild, by SHA-256
-
-	rebuilding  chan struct{} // held while a file is rebuilt
-	beside      chan struct{} // held while a small package is rebuilt beside that file
-	forms       formFacts
-	begun       begunDeltas
-	interrupted interruptedRebuilds
-	isBase      atomic.Pointer[func(sha256 string) bool]
-	zstdTrials  zstdTrials
-	linkTrials  atomic.Int64 // how many packages have asked to measure the link
-
-	reach     reach
-	stop      context.CancelFunc // ends the probes of silent nodes
-	checking  singleflight.Group
-	outage    outage
-	downloads sync.Map // the runningDownload of each file, by SHA-256
-	pauses    sync.Map // has a *pause as key for each download that waits
-	public    sync.Map // the SHA-256 of each part of an image that a registry has sent without credentials
-
-	jobs jobs
-	pins *pins
-
-	payloads           payloadStore
-	rebuildingPayloads sync.Map   // has the SHA-256 of each payload that this machine is getting as a delta
-	keeping            sync.Mutex // held while payloads are recorded in the journal or removed
-	edited             editedFiles
-	keptCopies         sync.Map // the reason that was last logged for each second copy that stays, by info hash
-
-	newImports chan struct{}
-	imported   imported.Store
-	importers  importers
-
-	store        *contentstore.Store
-	fetches      *contentstore.Fetches
-	queue        queue          // of large files
-	requests     queue          // of requests to nodes, with the small files that they bring
-	direct       queue          // of large files that bypass the swarm
-	usageChanged backoff.Signal // reports a change of usage
-
-	received atomic.Int64 // the bytes of all packages and layers since the start
-
-	mu     sync.Mutex
-	silent map[string]time.Time // when each skipped neighbour may be used again, by address; for an imported file also by its SHA-256
-	usage  api.MirrorUsage      // since the last report
+	// A part uses only parts that are listed above it. Only deltas calls back, in order to download a delta.
+	jobs       *jobs
+	usage      *usage
+	downloads  *downloads
+	rebuilds   *rebuilds
+	cache      *cache
+	payloads   *payloadStore
+	reach      *reachability
+	neighbours *neighbours
+	elections  *elections
+	sticks     *sticks
+	deltas     *deltas
 }
 
 // Open opens the cache on the disk, and shares the cache's large files in the swarm. The caller must close the Fetcher before
 // closing the swarm.
-func Open(ctx context.Context, cfg Config) (*Fetcher, error) {
-	f := &Fetcher{cfg: cfg, log: cfg.Logger.Named("mirror"), silent: map[string]time.Time{}, rebuilding: make(chan struct{}, 1)}
-	f.imported = imported.In(cfg.DataDir)
-	f.importers.ids = map[string]bool{}
-	f.newImports = make(chan struct{}, 1)
-	f.pins = loadPins(cfg.Journal)
-	f.payloads = payloadStore{versions: cfg.Versions, swarm: cfg.Payloads}
-	f.begun.dir = filepath.Join(cfg.DataDir, "mirror", "begun")
-	f.interrupted.dir = filepath.Join(cfg.DataDir, "mirror", "interrupted")
-	f.interrupted.tidy()
-	f.direct = queue{speed: func() api.Rate { return 0 }, extra: directTurns - 1}
-	f.beside = make(chan struct{}, 1)
-	f.queue.speed = cfg.Limits.Speed
-	f.requests = queue{speed: cfg.Limits.Speed, extra: 1}
-	lifetime, stop := context.WithCancel(context.WithoutCancel(ctx))
-	f.reach = reach{ctx: lifetime, connect: f.connect, greet: f.pingNode, log: f.log, silent: map[string]*silentNode{}}
-	f.stop = stop
-	f.neighbours = cfg.Swarm.NeighbourClient()
+func Open(ctx context.Context, cfg Config) (_ *Fetcher, err error) {
+	log := cfg.Logger.Named("mirror")
 	origins := cfg.Swarm.OriginTransport()
 	origins.ResponseHeaderTimeout = originPatience
-	f.origins = &http.Client{Transport: origins}
-	f.http = cfg.Swarm.HTTPClient(maxConns)
-	f.http.Transport = watchingTransport{f.http.Transport, &f.reach}
-	f.directHTTP = &http.Client{Transport: watchingTransport{cfg.Swarm.HTTPClient(maxConns).Transport, &f.reach}}
-	var err error
-	f.store, err = contentstore.Open(contentstore.Config{
-		Dir: filepath.Join(cfg.DataDir, "mirror"), Swarm: storeSwarm{cfg.Swarm}, Quota: f.capacity, Pinned: f.pins.has,
-		Free: cfg.Free, Logger: f.log,
-		IsBase: func(sha256 string) bool { is := f.isBase.Load(); return is != nil && (*is)(sha256) },
-	})
-	if err != nil {
+	f := &Fetcher{cfg: cfg, log: log, origins: &http.Client{Transport: origins}}
+	f.jobs = &jobs{versions: cfg.Versions, journal: cfg.Journal, requestPoll: cfg.RequestPoll}
+	f.usage = &usage{jobs: f.jobs, meter: cfg.Meter, log: log}
+	f.downloads = newDownloads(cfg.Limits.Speed)
+	f.rebuilds = openRebuilds(cfg, f.jobs, log)
+	if f.cache, err = openCache(cfg, log); err != nil {
 		return nil, err
 	}
-	_ = os.Remove(f.scratchPath()) // left by a crash, if at all
-	_ = os.Remove(f.baseScratch()) // likewise
-	_ = f.imported.RemovePartial() // after an error, the partial files expire later
-	f.removeBesideScratch()
+	f.payloads = &payloadStore{versions: cfg.Versions, swarm: cfg.Payloads, journal: cfg.Journal, log: log}
+	f.reach = newReachability(ctx, cfg, f.jobs, f.cache.bytesInSwarm, log)
+	f.neighbours = &neighbours{addrs: cfg.Swarm.Neighbours, http: cfg.Swarm.NeighbourClient()}
+	f.elections = &elections{id: cfg.ID, neighbours: f.neighbours, reach: f.reach, jobs: f.jobs}
+	f.sticks = openSticks(cfg, f.neighbours, f.cache, f.jobs, log)
+	f.deltas = &deltas{
+		cache: f.cache, rebuilds: f.rebuilds, reach: f.reach, neighbours: f.neighbours, sticks: f.sticks, usage: f.usage,
+		startOrJoin: f.startOrJoin, log: log,
+	}
 	var kept []string
-	for _, item := range f.store.Items() {
+	for _, item := range f.cache.store.Items() {
 		kept = append(kept, item.SHA256)
 	}
 	cfg.Swarm.Spare(f.purposeOf)
-	f.fetches = contentstore.NewFetches(contentstore.FetchesConfig{Store: f.store, Logger: f.log})
-	cfg.Swarm.ServeContent((&neighbourServer{Fetcher: f, describe: f.describePublicImage}).handler())
+	cfg.Swarm.ServeContent(f.newNeighbourServer().handler())
 	if err := cfg.Swarm.Resume(ctx, kept); err != nil {
 		f.Close()
 		return nil, err
@@ -185,60 +128,119 @@ func (f *Fetcher) Close() {
 	if f.forCommands != nil {
 		_ = f.forCommands.Close() // Run may have closed it
 	}
-	f.stop()
-	f.fetches.Close()
-	f.http.CloseIdleConnections()
-	f.directHTTP.CloseIdleConnections()
-	f.neighbours.CloseIdleConnections()
+	f.reach.stopProbes()
+	f.cache.fetches.Close()
+	f.reach.http.CloseIdleConnections()
+	f.reach.directHTTP.CloseIdleConnections()
+	f.neighbours.http.CloseIdleConnections()
 	f.origins.CloseIdleConnections()
 }
 
 // Store returns the cache of packages and images, for reading.
-func (f *Fetcher) Store() *contentstore.Store { return f.store }
+func (f *Fetcher) Store() *contentstore.Store { return f.cache.store }
+
+// Quota returns how many bytes the cache of packages and images may use on the disk.
+func (f *Fetcher) Quota() int64 { return f.cache.quota() }
+
+// Has reports whether the cache has a file.
+func (f *Fetcher) Has(c api.Content) bool { return f.cache.has(c) }
+
+// Add stores content from a source outside the mesh. It returns an error if the bytes do not match c.
+func (f *Fetcher) Add(ctx context.Context, c api.Content, from io.Reader) error {
+	return f.cache.add(ctx, c, from)
+}
+
+// WaitsForLink reports whether any running command needs files for purpose (packages or images) and would wait for a lost link.
+func (f *Fetcher) WaitsForLink(purpose meter.Purpose) bool { return f.jobs.waitsForLink(purpose) }
+
+// RecordPoll records whether the cluster has answered the agent's last poll. Downloads use that to recognise a lost link.
+func (f *Fetcher) RecordPoll(answered bool) { f.jobs.recordPoll(answered) }
+
+// HasPayload reports whether the downloaded payload of a version is still on the disk.
+func (f *Fetcher) HasPayload(r *versions.Record) bool { return f.payloads.has(r) }
+
+// CopyPayload writes the downloaded payload of a version to w. It returns an error unless the bytes are the signed ones.
+func (f *Fetcher) CopyPayload(w io.Writer, r *versions.Record) error { return f.payloads.copyTo(w, r) }
+
+// LinkPayload makes path a verified hard link to the downloaded payload of a version. It reports false if the caller has to
+// copy the payload instead.
+func (f *Fetcher) LinkPayload(path string, r *versions.Record) (linked bool, err error) {
+	return f.payloads.link(path, r)
+}
+
+// RemovePayload deletes the downloaded payload of a version, so that peers no longer get it from this machine.
+func (f *Fetcher) RemovePayload(r *versions.Record) error { return f.payloads.remove(r) }
+
+// PrunePayloads removes the payloads that are not installed, that no command needs, and that are not kept for a retry.
+func (f *Fetcher) PrunePayloads() { f.payloads.prune() }
+
+// ShareInstalled deletes the downloaded payloads that are second copies of installed files, and shares those files instead.
+func (f *Fetcher) ShareInstalled(ctx context.Context) { f.payloads.removeSecondCopies(ctx) }
+
+// HasRebuilt reports whether this machine has a payload that it has rebuilt or copied, and that is therefore in no swarm.
+func (f *Fetcher) HasRebuilt(sha256 string) bool { return f.payloads.hasRebuilt(sha256) }
+
+// OpenRebuilt verifies and opens such a payload. The caller closes it.
+func (f *Fetcher) OpenRebuilt(sha256 string) (io.ReadCloser, error) {
+	return f.payloads.openRebuilt(sha256)
+}
 
 // purposeOf returns whether the swarm with an info hash carries a payload, a package or a part of an image.
 func (f *Fetcher) purposeOf(infoHash string) meter.Purpose {
-	item, ok := f.store.Shared(infoHash)
+	item, ok := f.cache.store.Shared(infoHash)
 	if !ok {
 		return meter.Payloads
 	}
-	fetched, _ := f.fromNodes.Load(item.SHA256)
+	fetched, _ := f.downloads.fromNodes.Load(item.SHA256)
 	return meter.OfContent(item.Restricted || fetched == meter.Images)
 }
 
+// usage counts the files and bytes that reach the cache, for the jobs and for the reports to a node. It is safe for concurrent use.
+type usage struct {
+	jobs  *jobs
+	meter *meter.Meter // may be nil
+	log   hclog.Logger
+
+	received atomic.Int64   // the bytes of all packages and layers since the start
+	changed  backoff.Signal // reports a change of counts
+
+	mu     sync.Mutex      // guards counts
+	counts api.MirrorUsage // since the last report
+}
+
 // recordUsage adds the counts of a download to the next usage report, and to the job that the download was for.
-func (f *Fetcher) recordUsage(purpose meter.Purpose, u api.MirrorUsage) {
+func (us *usage) recordUsage(purpose meter.Purpose, u api.MirrorUsage) {
 	bytes := u.FromPeers + u.FromNodes
-	f.received.Add(bytes)
-	f.addToJob(purpose, api.Transfer{FromPeers: u.FromPeers, FromNodes: u.FromNodes, Total: bytes, Done: bytes, Saved: u.Saved, NoDelta: u.NoDelta})
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.usage.Add(u)
-	f.usageChanged.Notify()
+	us.received.Add(bytes)
+	us.jobs.addToJob(purpose, api.Transfer{FromPeers: u.FromPeers, FromNodes: u.FromNodes, Total: bytes, Done: bytes, Saved: u.Saved, NoDelta: u.NoDelta})
+	us.mu.Lock()
+	defer us.mu.Unlock()
+	us.counts.Add(u)
+	us.changed.Notify()
 }
 
 // countUpstream adds bytes that have come from an upstream repository or a registry to the job that they were for.
-func (f *Fetcher) countUpstream(purpose meter.Purpose, bytes int64) {
-	f.received.Add(bytes)
-	f.addToJob(purpose, api.Transfer{Total: bytes, Done: bytes})
+func (us *usage) countUpstream(purpose meter.Purpose, bytes int64) {
+	us.received.Add(bytes)
+	us.jobs.addToJob(purpose, api.Transfer{Total: bytes, Done: bytes})
 }
 
 // reportUsage passes the cache's new counts of files and bytes to send, until ctx ends. If send fails, the counts are sent
 // together with the next new counts, so that an idle agent sends nothing.
-func (f *Fetcher) reportUsage(ctx context.Context, send func(context.Context, api.MirrorUsage) error) {
+func (us *usage) reportUsage(ctx context.Context, send func(context.Context, api.MirrorUsage) error) {
 	var unsent api.MirrorUsage
-	for range backoff.Rounds(ctx, reportInterval, &f.usageChanged) {
-		f.mu.Lock()
-		u := f.usage
-		f.usage = api.MirrorUsage{}
-		f.mu.Unlock()
+	for range backoff.Rounds(ctx, reportInterval, &us.changed) {
+		us.mu.Lock()
+		u := us.counts
+		us.counts = api.MirrorUsage{}
+		us.mu.Unlock()
 		if u == (api.MirrorUsage{}) {
 			continue
 		}
 		u.Add(unsent)
 		unsent = api.MirrorUsage{}
 		if err := send(ctx, u); err != nil {
-			f.log.Debug("counts not reported", telemetry.KeyError, err)
+			us.log.Debug("counts not reported", telemetry.KeyError, err)
 			if api.CodeOf(err) != api.CodeIndeterminate {
 				unsent = u
 			}
@@ -249,7 +251,7 @@ func (f *Fetcher) reportUsage(ctx context.Context, send func(context.Context, ap
 // sendUsage reports the cache's counts to the best node of the region. It tries no second node: if only the first node's answer
 // was lost, the counts would be added twice.
 func (f *Fetcher) sendUsage(ctx context.Context, u api.MirrorUsage) error {
-	done, err := f.requestLimiter(meter.Packages, shortRequest)(ctx)
+	done, err := f.reach.requestLimiter(meter.Packages, shortRequest)(ctx)
 	if err != nil {
 		return err
 	}
@@ -257,18 +259,13 @@ func (f *Fetcher) sendUsage(ctx context.Context, u api.MirrorUsage) error {
 	ctx, cancel := context.WithTimeout(ctx, max(nodes.CallTimeout, f.cfg.Swarm.Patience()))
 	defer cancel()
 	if nodes := f.cfg.Nodes.Sources(); len(nodes) > 0 {
-		return f.nodeClient(nodes[0].Addr).Do(ctx, http.MethodPost, "/v1/mirror/usage", u, nil)
+		return f.reach.nodeClient(nodes[0].Addr).Do(ctx, http.MethodPost, "/v1/mirror/usage", u, nil)
 	}
 	return api.Errorf(api.CodeUnavailable, "no node of region %s is known", f.cfg.Region)
 }
 
-// isSkipped reports whether the neighbour at addr is being skipped for a while because it was too slow. addr may also end with
-// the SHA-256 of an imported file. The result then says whether copying that file has recently failed.
-func (f *Fetcher) isSkipped(addr string) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return time.Now().Before(f.silent[addr])
-}
+// isSkipped reports whether the neighbour at addr is being skipped for a while because it was too slow.
+func (n *neighbours) isSkipped(addr string) bool { return n.slow.has(addr) }
 
 // storeSwarm adapts the agent's swarm to the interface that the cache needs.
 type storeSwarm struct{ *swarm.Swarm }
@@ -282,4 +279,4 @@ func (s storeSwarm) Fetch(ctx context.Context, spec p2p.FetchSpec, progress func
 func (s storeSwarm) Open(infoHash string) (io.ReadSeekCloser, error) { return s.Swarm.Open(infoHash) }
 
 // StopUnwanted ends the downloads of packages and images that no program is waiting for.
-func (f *Fetcher) StopUnwanted() { f.fetches.StopUnwanted() }
+func (f *Fetcher) StopUnwanted() { f.cache.fetches.StopUnwanted() }

@@ -19,13 +19,13 @@ import (
 
 func TestIdleMirrorRepeatsNoReport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, sent := &Fetcher{log: hclog.NewNullLogger()}, make(chan int64, 10)
-		go f.reportUsage(t.Context(), func(_ context.Context, u api.MirrorUsage) error {
+		us, sent := &usage{jobs: &jobs{}, log: hclog.NewNullLogger()}, make(chan int64, 10)
+		go us.reportUsage(t.Context(), func(_ context.Context, u api.MirrorUsage) error {
 			sent <- u.Contents
 			return api.Errorf(api.CodeUnavailable, "the node is away")
 		})
 		for want := range int64(2) {
-			f.recordUsage(meter.Packages, api.MirrorUsage{Contents: 1})
+			us.recordUsage(meter.Packages, api.MirrorUsage{Contents: 1})
 			time.Sleep(time.Minute)
 			require.Len(t, sent, 1)
 			require.Equal(t, want+1, <-sent, "no count is lost")

@@ -35,15 +35,15 @@ func (f *Fetcher) nodeSource(ctx context.Context, addr string, d *download, file
 		length = shortRequest
 	}
 	return contentstore.Source{
-		Client: f.nodeClientFor(d, addr), InRegion: file.secret, Offered: offered,
+		Client: f.reach.nodeClientFor(d, addr), InRegion: file.secret, Offered: offered,
 		Patience: f.cfg.Swarm.Patience,
 		Awaits: func(infoHash string) bool { // waiting for a neighbour's piece must not hide an outage from a command
-			return f.cfg.Swarm.Awaits(infoHash) && (!f.mayWaitForLink(d) || !f.pollsFail())
+			return f.cfg.Swarm.Awaits(infoHash) && (!f.jobs.mayWaitForLink(d) || !f.jobs.pollsFail())
 		},
-		Stalled:        f.stallHandler(d, contentstore.Request{Content: c, InRegion: file.secret}),
-		RequestLimiter: f.requestLimiter(file.purpose(), length),
+		Stalled:        f.reach.stallHandler(d, contentstore.Request{Content: c, InRegion: file.secret}),
+		RequestLimiter: f.reach.requestLimiter(file.purpose(), length),
 		SwarmLimiter: func(ctx context.Context) (func(), error) {
-			return f.queue.wait(ctx, c.Size, f.priorityFunc(file.purpose()), func() bool { return !file.secret && f.seededInSite(ctx, c) })
+			return f.downloads.inSwarm.wait(ctx, c.Size, f.jobs.priorityFunc(file.purpose()), func() bool { return !file.secret && f.neighbours.seededInSite(ctx, c) })
 		},
 		Lead: min(leadTrips*f.cfg.Swarm.RoundTrip(), maxLead),
 	}
@@ -55,24 +55,24 @@ func (f *Fetcher) pullFromNodes(ctx context.Context, d *download, file File, p *
 	source := f.nodeSource
 	if f.bypassesSwarm(ctx, file) {
 		source = f.directSource
-		f.roles.Store(c.SHA256, roleRebuilds) // a new neighbour would find no pieces here, so it must wait for the file
-		defer f.roles.Delete(c.SHA256)
+		f.elections.roles.Store(c.SHA256, roleRebuilds) // a new neighbour would find no pieces here, so it must wait for the file
+		defer f.elections.roles.Delete(c.SHA256)
 	}
-	err = f.errNoNode()
-	for id, addr := range f.usableNodes() {
+	err = f.reach.errNoNode()
+	for id, addr := range f.reach.usableNodes() {
 		var got api.Transfer
-		got, err = f.store.Pull(ctx, source(ctx, addr, d, file), c, p)
-		if earlier, ok := f.unfinished.LoadAndDelete(c.SHA256); ok {
+		got, err = f.cache.store.Pull(ctx, source(ctx, addr, d, file), c, p)
+		if earlier, ok := f.downloads.unfinished.LoadAndDelete(c.SHA256); ok {
 			got.Add(earlier.(api.Transfer)) //nolint:forcetypeassert // the map has no other type
 		}
 		if err != nil && got.Done > 0 && c.Size > api.SmallContent {
-			f.unfinished.Store(c.SHA256, got)
+			f.downloads.unfinished.Store(c.SHA256, got)
 		}
-		if item, _ := f.store.Get(c.SHA256); err == nil && isLargeWithoutSwarm(item) {
+		if item, _ := f.cache.store.Get(c.SHA256); err == nil && isLargeWithoutSwarm(item) {
 			f.cfg.Swarm.NoteFile(ctx, c.SHA256, c.Size, c.Size)
 		}
 		if err == nil {
-			f.recordUsage(file.purpose(), api.MirrorUsage{Contents: 1, FromPeers: got.FromPeers, FromNodes: got.FromNodes + got.FromFallback})
+			f.usage.recordUsage(file.purpose(), api.MirrorUsage{Contents: 1, FromPeers: got.FromPeers, FromNodes: got.FromNodes + got.FromFallback})
 			return Source{Node, id}, nil
 		}
 		// Another node may keep an image that its registry has deleted.

@@ -11,36 +11,36 @@ import (
 )
 
 // addHardLink adds a file on this machine to the cache as a hard link, so that it takes no more space.
-func (f *Fetcher) addHardLink(_ context.Context, l local.Link) (none struct{}, err error) {
-	if err := f.checkHardLink(l); err != nil {
+func (ca *cache) addHardLink(_ context.Context, l local.Link) (none struct{}, err error) {
+	if err := ca.checkHardLink(l); err != nil {
 		return none, err
 	}
-	if f.Has(l.Content) {
+	if ca.has(l.Content) {
 		return none, nil
 	}
 	info, err := os.Stat(l.Path)
 	if err != nil {
 		return none, err
 	}
-	if err := f.store.AddLink(l.Path, contentstore.ItemOf(l.Content)); err != nil {
+	if err := ca.store.AddLink(l.Path, contentstore.ItemOf(l.Content)); err != nil {
 		return none, err
 	}
-	f.store.SetModified(l.Content.SHA256, info.ModTime())
+	ca.store.SetModified(l.Content.SHA256, info.ModTime())
 	return none, nil
 }
 
 // createHardLink creates a hard link to a cached file at the path that the caller names.
-func (f *Fetcher) createHardLink(_ context.Context, l local.Link) (none struct{}, err error) {
-	if err := f.checkHardLink(l); err != nil {
+func (ca *cache) createHardLink(_ context.Context, l local.Link) (none struct{}, err error) {
+	if err := ca.checkHardLink(l); err != nil {
 		return none, err
 	}
-	return none, f.store.LinkTo(l.Content.SHA256, l.Path)
+	return none, ca.store.LinkTo(l.Content.SHA256, l.Path)
 }
 
 // checkHardLink returns an error unless the link's path is within the agent's data directory. In other directories, apt hands
 // files over to an unprivileged user, who could then change the cached file through the hard link.
-func (f *Fetcher) checkHardLink(l local.Link) error {
-	within, err := filepath.Rel(f.cfg.DataDir, l.Path)
+func (ca *cache) checkHardLink(l local.Link) error {
+	within, err := filepath.Rel(ca.dataDir, l.Path)
 	if err != nil || !filepath.IsLocal(within) {
 		return api.Errorf(api.CodeDenied, "%q is outside the agent's data directory; copy it instead", l.Path)
 	}

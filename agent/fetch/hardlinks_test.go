@@ -13,10 +13,10 @@ import (
 
 func TestLinksStayInTheDataDirectory(t *testing.T) {
 	dir := t.TempDir()
-	f := &Fetcher{cfg: Config{DataDir: dir}}
+	ca := &cache{dataDir: dir}
 	c := api.Content{SHA256: strings.Repeat("a", 64), Size: 1}
-	require.NoError(t, f.checkHardLink(local.Link{Content: c, Path: filepath.Join(dir, "lists", "Packages")}))
+	require.NoError(t, ca.checkHardLink(local.Link{Content: c, Path: filepath.Join(dir, "lists", "Packages")}))
 	for _, path := range []string{"", "Packages", dir + "2/Packages", dir + "/../Packages"} {
-		require.Equal(t, api.CodeDenied, api.CodeOf(f.checkHardLink(local.Link{Content: c, Path: path})), path)
+		require.Equal(t, api.CodeDenied, api.CodeOf(ca.checkHardLink(local.Link{Content: c, Path: path})), path)
 	}
 }

@@ -21,12 +21,12 @@ const imageWait = 8200 * time.Millisecond
 // returns an error with CodeNotFound if the registry does not give the object to everybody.
 func (f *Fetcher) Image(ctx context.Context, o api.ImageObject, file File) (d api.ImageDescriptor, err error) {
 	caller := commandDownload(meter.Images, file)
-	if !f.WaitsForLink(meter.Images) {
+	if !f.jobs.waitsForLink(meter.Images) {
 		ctx, cancel := context.WithTimeoutCause(ctx, imageWait, contentstore.ErrStalled)
 		defer cancel()
 		return f.describeImage(ctx, caller, o)
 	}
-	err = f.retryOverLink(ctx, caller, func(ctx context.Context) (err error) {
+	err = f.reach.retryOverLink(ctx, caller, func(ctx context.Context) (err error) {
 		d, err = f.awaitImage(ctx, caller, o)
 		return err
 	})
@@ -57,9 +57,9 @@ func (f *Fetcher) awaitImage(ctx context.Context, caller *download, o api.ImageO
 func (f *Fetcher) describeImage(ctx context.Context, caller *download, o api.ImageObject) (d api.ImageDescriptor, err error) {
 	ctx, watch := contentstore.WatchStall(f.cfg.Meter.WithPurpose(ctx, meter.Images), f.cfg.Swarm.Patience)
 	defer watch.Stop()
-	err = f.errNoNode()
-	for _, addr := range f.usableNodes() {
-		client := f.nodeClientFor(caller, addr)
+	err = f.reach.errNoNode()
+	for _, addr := range f.reach.usableNodes() {
+		client := f.reach.nodeClientFor(caller, addr)
 		err = client.Do(ctx, http.MethodPost, contentstore.PathImages, o, &d)
 		if code := api.CodeOf(err); err == nil || ctx.Err() != nil || code == api.CodeDenied || code == api.CodeInvalid {
 			break // another node cannot help
@@ -80,21 +80,21 @@ func (f *Fetcher) Open(ctx context.Context, file File) (io.ReadSeekCloser, error
 	d := commandDownload(meter.Images, file) // an engine does not say whether it pulls for a command
 	for {
 		state, err := f.startOrJoin(ctx, d, file)
-		if errors.Is(err, contentstore.ErrNoRoom) && c.Size > f.Quota() {
+		if errors.Is(err, contentstore.ErrNoRoom) && c.Size > f.cache.quota() {
 			f.cfg.Link.NoteOversize(c.Size)
 		}
 		if err != nil {
-			f.recordUsage(meter.Images, api.MirrorUsage{Refused: 1})
+			f.usage.recordUsage(meter.Images, api.MirrorUsage{Refused: 1})
 			return nil, err
 		}
 		if state.Ready {
-			return f.store.Open(c.SHA256)
+			return f.cache.store.Open(c.SHA256)
 		}
 	}
 }
 
-// Has reports whether the cache has a file.
-func (f *Fetcher) Has(c api.Content) bool {
-	_, ok := f.fetches.State(c)
+// has reports whether the cache has a file.
+func (ca *cache) has(c api.Content) bool {
+	_, ok := ca.fetches.State(c)
 	return ok
 }

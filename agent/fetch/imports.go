@@ -15,7 +15,7 @@ import (
 )
 
 // addLocalImportRoutes adds the local routes with which the machine's administrator imports files from a USB stick.
-func (f *Fetcher) addLocalImportRoutes(mux *http.ServeMux) {
+func (s *sticks) addLocalImportRoutes(mux *http.ServeMux) {
 	withContent := func(handle func(*http.Request, api.Content) (any, error)) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
 			size, _ := strconv.ParseInt(r.URL.Query().Get(local.ParamSize), 10, 64) // the store refuses 0
@@ -23,17 +23,17 @@ func (f *Fetcher) addLocalImportRoutes(mux *http.ServeMux) {
 			writeJSON(w, out, err)
 		}
 	}
-	mux.HandleFunc("POST "+local.PathImports+"/{sha256}", withContent(func(_ *http.Request, c api.Content) (any, error) { return f.imported.Renew(c), nil }))
-	mux.HandleFunc("PUT "+local.PathImports+"/{sha256}", withContent(f.importFile))
-	mux.HandleFunc("POST "+local.PathImports, jsonHandler(f.endImport))
+	mux.HandleFunc("POST "+local.PathImports+"/{sha256}", withContent(func(_ *http.Request, c api.Content) (any, error) { return s.imported.Renew(c), nil }))
+	mux.HandleFunc("PUT "+local.PathImports+"/{sha256}", withContent(s.importFile))
+	mux.HandleFunc("POST "+local.PathImports, jsonHandler(s.endImport))
 }
 
 // importFile stores one file from a USB stick. The file is the body of the request. It is refused unless the disk has room for
 // two copies.
-func (f *Fetcher) importFile(r *http.Request, c api.Content) (any, error) {
-	free := f.cfg.Free()
+func (s *sticks) importFile(r *http.Request, c api.Content) (any, error) {
+	free := s.cache.free()
 	if c.Size <= free/2 { // the machine makes a second copy of the file for the install
-		switch err := f.imported.Add(c, r.Body); {
+		switch err := s.imported.Add(c, r.Body); {
 		case imported.IsDamage(err):
 			return nil, api.Errorf(api.CodeInvalid, "it is damaged or cut short")
 		case !durable.IsFull(err):
@@ -44,13 +44,13 @@ func (f *Fetcher) importFile(r *http.Request, c api.Content) (any, error) {
 }
 
 // maintainImports tells the neighbours if this machine has imported files, and then removes expired ones once a day until ctx ends.
-func (f *Fetcher) maintainImports(ctx context.Context) {
-	if !f.imported.Empty() {
-		f.announceImports(ctx)
+func (s *sticks) maintainImports(ctx context.Context) {
+	if !s.imported.Empty() {
+		s.announceImports(ctx)
 	}
 	for range backoff.NowAndEvery(ctx, 24*time.Hour) {
-		if err := f.imported.Expire(time.Now()); err != nil {
-			f.log.Warn("old imported files not removed", telemetry.KeyError, err)
+		if err := s.imported.Expire(time.Now()); err != nil {
+			s.log.Warn("old imported files not removed", telemetry.KeyError, err)
 		}
 	}
 }

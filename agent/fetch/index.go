@@ -85,9 +85,9 @@ func (f *Fetcher) indexPatch(ctx context.Context, r deltaproto.IndexRequest) (a 
 	}
 	ctx, cancel := context.WithTimeout(f.cfg.Meter.WithPurpose(ctx, meter.Packages), local.IndexTime)
 	defer cancel()
-	err = f.errNoNode()
-	for _, addr := range f.usableNodes() {
-		err = f.nodeClient(addr).Do(ctx, http.MethodPost, deltaproto.PathIndex, r, &a)
+	err = f.reach.errNoNode()
+	for _, addr := range f.reach.usableNodes() {
+		err = f.reach.nodeClient(addr).Do(ctx, http.MethodPost, deltaproto.PathIndex, r, &a)
 		if !isInterruption(err) {
 			break
 		}
@@ -104,10 +104,10 @@ func retryAfterOutages[In, Out any](f *Fetcher, forCommand bool, request func(co
 			out, err := request(ctx, in)
 			_, unreached := errors.AsType[net.Error](err)
 			linkFailed := unreached || isInterruption(err)
-			if !linkFailed || !f.mayWaitForLink(d) {
+			if !linkFailed || !f.jobs.mayWaitForLink(d) {
 				return out, err
 			}
-			if !f.waitIfLinkLost(ctx, d) && tries >= originTries {
+			if !f.reach.waitIfLinkLost(ctx, d) && tries >= originTries {
 				return out, err
 			}
 		}

@@ -79,20 +79,20 @@ func (u interruptedRebuilds) expire(current string) {
 
 // abandonRebuild removes the pieces that resume has kept, once the download has given up their delta. If another rebuild has the
 // turn, they are left to expire instead, because the download of the whole file must not wait for that rebuild.
-func (f *Fetcher) abandonRebuild(c api.Content) {
+func (r *rebuilds) abandonRebuild(c api.Content) {
 	select {
-	case f.rebuilding <- struct{}{}:
-		f.interrupted.end(c)
-		<-f.rebuilding
+	case r.turn <- struct{}{}:
+		r.interrupted.end(c)
+		<-r.turn
 	default:
 	}
 }
 
 // expireInterrupted removes the work of rebuilds that nobody has continued, once a day until ctx ends.
-func (f *Fetcher) expireInterrupted(ctx context.Context) {
+func (r *rebuilds) expireInterrupted(ctx context.Context) {
 	for range backoff.NowAndEvery(ctx, 24*time.Hour) {
-		_ = f.rebuildExclusively(ctx, rebuild.Needs{}, func() error { // it fails only if ctx has ended
-			f.interrupted.expire("")
+		_ = r.rebuildExclusively(ctx, rebuild.Needs{}, func() error { // it fails only if ctx has ended
+			r.interrupted.expire("")
 			return nil
 		})
 	}

@@ -10,6 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/agent/fetch/link"
+	"redflag/agent/host/versions"
+	"redflag/agent/journal"
 	"redflag/api"
 	"redflag/internal/net/meter"
 	"redflag/internal/wire/waits"
@@ -40,7 +42,7 @@ type Job struct {
 	cmd     api.Command
 	log     hclog.Logger
 
-	// Fetcher.jobs.mu guards these.
+	// jobs.mu guards these.
 	terms       Terms
 	transfer    api.Transfer
 	knowsSize   bool                    // SetProgress provides Total and Done of transfer
@@ -56,8 +58,17 @@ type Job struct {
 	stickBase   string                  // the imported version that is the base of the job's delta
 }
 
-// jobs has the running jobs, and what the agent's polls have shown about the link.
+// jobs has the running jobs, and what the agent's polls have shown about the link. The other parts of a Fetcher ask it how
+// urgent a download is and whether it may wait. It is safe for concurrent use.
 type jobs struct {
+	versions    *versions.Store
+	journal     *journal.Journal
+	requestPoll func()
+
+	pauses sync.Map // has a *pause as key for each download that waits
+
+	// mu guards the fields below, and those of each Job that change. A queue calls for priorities while it holds its own
+	// lock, so no queue may be used under mu.
 	mu         sync.Mutex
 	all        []*Job    // the oldest first
 	pollFailed bool      // the last poll has reached no node
@@ -78,7 +89,7 @@ func (f *Fetcher) Begin(cmd api.Command, earlier api.Transfer, log hclog.Logger)
 func (j *Job) End() {
 	all := &j.fetcher.jobs.all
 	j.locked(func() { *all = slices.DeleteFunc(*all, func(other *Job) bool { return other == j }) })
-	j.fetcher.pins.set(j.cmd.ID, nil)
+	j.fetcher.cache.pins.set(j.cmd.ID, nil)
 }
 
 // locked calls run while it holds the lock that guards all jobs.
@@ -146,7 +157,7 @@ func (j *Job) Status() Status {
 	if n := len(j.phases); n > 0 {
 		s.Phase = j.phases[n-1].Phase
 	}
-	for key := range f.pauses.Range {
+	for key := range f.jobs.pauses.Range {
 		p := key.(*pause) //nolint:forcetypeassert // the map has no other keys
 		if j.owns(p.download.job, p.download.purpose) {
 			s.WaitsForLink = s.WaitsForLink || p.reason == waits.NoNode
@@ -156,14 +167,14 @@ func (j *Job) Status() Status {
 	if j.retrying {
 		s.WaitsForLink = f.jobs.pollFailed
 	} else if j.terms.Packages || j.terms.Images {
-		s.Progress = f.fetches.BytesFetched()
+		s.Progress = f.cache.fetches.BytesFetched()
 	}
 	return s
 }
 
 // owns reports whether a download belongs to this job. owner and purpose describe the download. A payload download has its job as
 // owner. A package or image download has no owner, and belongs to every job that needs such files now. The caller holds
-// Fetcher.jobs.mu.
+// jobs.mu.
 func (j *Job) owns(owner *Job, purpose meter.Purpose) bool {
 	switch {
 	case owner != nil:
@@ -175,10 +186,10 @@ func (j *Job) owns(owner *Job, purpose meter.Purpose) bool {
 }
 
 // eachJob calls visit for each job to which a download belongs (see Job.owns), the oldest first, with the jobs locked.
-func (f *Fetcher) eachJob(owner *Job, purpose meter.Purpose, visit func(*Job)) {
-	f.jobs.mu.Lock()
-	defer f.jobs.mu.Unlock()
-	for _, j := range f.jobs.all {
+func (js *jobs) eachJob(owner *Job, purpose meter.Purpose, visit func(*Job)) {
+	js.mu.Lock()
+	defer js.mu.Unlock()
+	for _, j := range js.all {
 		if j.owns(owner, purpose) {
 			visit(j)
 		}
@@ -187,9 +198,9 @@ func (f *Fetcher) eachJob(owner *Job, purpose meter.Purpose, visit func(*Job)) {
 
 // addToJob adds the bytes of a downloaded package or layer to one job: the oldest job that is counting files for purpose. Each
 // byte thus counts only once.
-func (f *Fetcher) addToJob(purpose meter.Purpose, bytes api.Transfer) {
+func (js *jobs) addToJob(purpose meter.Purpose, bytes api.Transfer) {
 	added := false
-	f.eachJob(nil, purpose, func(j *Job) {
+	js.eachJob(nil, purpose, func(j *Job) {
 		if added || !j.terms.CountsBytes || j.getsPayload {
 			return
 		}
@@ -202,29 +213,29 @@ func (f *Fetcher) addToJob(purpose meter.Purpose, bytes api.Transfer) {
 	})
 }
 
-// WaitsForLink reports whether any running command needs files for purpose (packages or images) and would wait for a lost link.
-func (f *Fetcher) WaitsForLink(purpose meter.Purpose) (mayWaitForLink bool) {
-	f.eachJob(nil, purpose, func(j *Job) { mayWaitForLink = mayWaitForLink || j.terms.WaitsForLink })
+// waitsForLink reports whether any running command needs files for purpose (packages or images) and would wait for a lost link.
+func (js *jobs) waitsForLink(purpose meter.Purpose) (mayWaitForLink bool) {
+	js.eachJob(nil, purpose, func(j *Job) { mayWaitForLink = mayWaitForLink || j.terms.WaitsForLink })
 	return mayWaitForLink
 }
 
-// RecordPoll records whether the cluster has answered the agent's last poll. Downloads use that to recognise a lost link.
-func (f *Fetcher) RecordPoll(answered bool) {
-	f.jobs.mu.Lock()
-	defer f.jobs.mu.Unlock()
-	f.jobs.pollFailed = !answered
+// recordPoll records whether the cluster has answered the agent's last poll. Downloads use that to recognise a lost link.
+func (js *jobs) recordPoll(answered bool) {
+	js.mu.Lock()
+	defer js.mu.Unlock()
+	js.pollFailed = !answered
 	if answered {
-		f.jobs.answeredAt = time.Now()
-		f.jobs.extraPoll.open = false
+		js.answeredAt = time.Now()
+		js.extraPoll.open = false
 	}
 }
 
 // lastAnswer returns when the cluster answered the last poll. It is zero if that poll has failed, or before the first one.
-func (f *Fetcher) lastAnswer() time.Time {
-	f.jobs.mu.Lock()
-	defer f.jobs.mu.Unlock()
-	if f.jobs.pollFailed {
+func (js *jobs) lastAnswer() time.Time {
+	js.mu.Lock()
+	defer js.mu.Unlock()
+	if js.pollFailed {
 		return time.Time{}
 	}
-	return f.jobs.answeredAt
+	return js.answeredAt
 }

@@ -17,29 +17,29 @@ import (
 // machine that cannot use a delta first waits for the machines that can: the leaders. A leader that starts too late copies the
 // whole file from its neighbours instead.
 
-// pathLeads is the route at which a machine tells its neighbours whether they should wait for it. See Fetcher.willFetchFirst.
+// pathLeads is the route at which a machine tells its neighbours whether they should wait for it. See jobs.willFetchFirst.
 const pathLeads = "/v1/leads"
 
 // answerWillFetchFirst tells a neighbour whether it should wait for this machine to fetch a version first.
 func (l *neighbourServer) answerWillFetchFirst(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
-	writeJSON(w, l.willFetchFirst(q.Get("artifact"), q.Get("version")), nil)
+	writeJSON(w, l.jobs.willFetchFirst(q.Get("artifact"), q.Get("version")), nil)
 }
 
 // awaitDeltaNeighbours waits while a neighbour is fetching a version and may use a delta for it. Such a neighbour is called a leader. The
 // wait lasts at most siteTime.
-func (f *Fetcher) awaitDeltaNeighbours(ctx context.Context, artifact, version string) {
+func (n *neighbours) awaitDeltaNeighbours(ctx context.Context, artifact, version string) {
 	ctx, cancel := context.WithTimeout(ctx, siteTime)
 	defer cancel()
 	path := pathLeads + "?" + url.Values{"artifact": {artifact}, "version": {version}}.Encode()
-	addrs := f.cfg.Swarm.Neighbours(ctx)
+	addrs := n.addrs(ctx)
 	ids := plan.Ranked(path, slices.Collect(maps.Keys(addrs)))
 	ids = ids[:min(len(ids), maxNeighbours)]
 	for began := time.Now(); len(ids) > 0; {
 		leaders := make(chan string, len(ids))
 		for _, id := range ids {
 			go func() {
-				if !f.askWillFetchFirst(ctx, addrs[id], path) {
+				if !n.askWillFetchFirst(ctx, addrs[id], path) {
 					id = ""
 				}
 				leaders <- id
@@ -57,17 +57,17 @@ func (f *Fetcher) awaitDeltaNeighbours(ctx context.Context, artifact, version st
 
 // askWillFetchFirst asks a neighbour whether this machine should wait for the neighbour to fetch a version first. The result is false
 // unless the neighbour answers with yes.
-func (f *Fetcher) askWillFetchFirst(ctx context.Context, addr, path string) (leads bool) {
+func (n *neighbours) askWillFetchFirst(ctx context.Context, addr, path string) (leads bool) {
 	ctx, cancel := context.WithTimeout(ctx, neighbourWait)
 	defer cancel()
-	return !f.isSkipped(addr) && f.neighbourClient(addr).Do(ctx, http.MethodGet, path, nil, &leads) == nil && leads
+	return !n.isSkipped(addr) && n.neighbourClient(addr).Do(ctx, http.MethodGet, path, nil, &leads) == nil && leads
 }
 
 // neighbourGetsWhole reports whether a neighbour is downloading a whole payload instead of a delta. If a neighbour is still
 // deciding, the function waits up to offerTime for the decision.
-func (f *Fetcher) neighbourGetsWhole(ctx context.Context, payload api.Content) bool {
+func (n *neighbours) neighbourGetsWhole(ctx context.Context, payload api.Content) bool {
 	for end := time.Now().Add(offerTime); ; {
-		s := f.survey(ctx, payload, nil)
+		s := n.survey(ctx, payload, nil)
 		if s.holder != "" || !s.asking || time.Now().After(end) || !backoff.Sleep(ctx, offerPause) {
 			return s.holder != "" && s.role == ""
 		}
@@ -77,7 +77,7 @@ func (f *Fetcher) neighbourGetsWhole(ctx context.Context, payload api.Content) b
 // letNeighboursRebuild pauses after this machine has failed to rebuild a file from a delta, so that a neighbour can offer to
 // rebuild the file. It returns false without a pause if there is no neighbour, or if the neighbours would fail for the same
 // reason.
-func (f *Fetcher) letNeighboursRebuild(ctx context.Context, s survey, failure error) bool {
+func letNeighboursRebuild(ctx context.Context, s survey, failure error) bool {
 	why := NoDelta(failure)
 	return why.NoBase+why.Unable > 0 && len(s.answering) > 0 && backoff.Sleep(ctx, 2*rebuildPause)
 }

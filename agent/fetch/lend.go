@@ -35,12 +35,28 @@ func infoHashProof(lender, infoHash string) string {
 
 // neighbourServer answers the requests of neighbours for files that are in no swarm. It is safe for concurrent use.
 type neighbourServer struct {
-	*Fetcher
+	id        string // of this agent
+	cache     *cache
+	payloads  *payloadStore
+	downloads *downloads
+	elections *elections
+	sticks    *sticks
+	jobs      *jobs
+	// startOrJoin downloads a small file for a neighbour. See Fetcher.startOrJoin.
+	startOrJoin func(context.Context, *download, File) (api.ContentState, error)
 	// describe asks a node for an object of a registry.
 	describe func(context.Context, api.ImageObject) (api.ImageDescriptor, error)
 
-	verdictsMu sync.Mutex
+	verdictsMu sync.Mutex         // guards verdicts
 	verdicts   map[string]verdict // by origin
+}
+
+// newNeighbourServer returns the server with which the neighbours get this machine's files.
+func (f *Fetcher) newNeighbourServer() *neighbourServer {
+	return &neighbourServer{
+		id: f.cfg.ID, cache: f.cache, payloads: f.payloads, downloads: f.downloads, elections: f.elections, sticks: f.sticks, jobs: f.jobs,
+		startOrJoin: f.startOrJoin, describe: f.describePublicImage,
+	}
 }
 
 // verdict says whether an object of a registry is public.
@@ -59,26 +75,26 @@ func (l *neighbourServer) handler() http.Handler {
 		writeJSON(w, state, err)
 	})
 	mux.HandleFunc("GET "+contentstore.PathContents+"/{sha256}", func(w http.ResponseWriter, r *http.Request) {
-		item, ok := l.store.Get(r.PathValue("sha256"))
+		item, ok := l.cache.store.Get(r.PathValue("sha256"))
 		c := api.Content{SHA256: item.SHA256, Size: item.Size, Origins: r.URL.Query()["origin"]}
 		switch {
 		case !ok:
 			l.sendPayload(w, r.PathValue("sha256"))
-		case l.checkMayShare(r.Context(), c) == nil, item.Size > api.SmallContent && l.store.Ready(item) && (l.isPublic(item) || l.isValidProof(r.URL.Query().Get(paramProof), item)):
-			l.sendContent(w, r)
+		case l.checkMayShare(r.Context(), c) == nil, item.Size > api.SmallContent && l.cache.store.Ready(item) && (l.isPublic(item) || l.isValidProof(r.URL.Query().Get(paramProof), item)):
+			l.cache.sendContent(w, r)
 		default:
 			writeJSON(w, nil, errNotHere())
 		}
 	})
 	mux.HandleFunc("GET "+pathLeads, l.answerWillFetchFirst)
-	l.addNeighbourImportRoutes(mux)
+	l.sticks.addNeighbourImportRoutes(mux)
 	return mux
 }
 
 // isPublic reports whether every neighbour may have a cached file without a node's permission. That is so if the file is a
 // package, or if a registry has sent the file without a login.
 func (l *neighbourServer) isPublic(item contentstore.Item) bool {
-	_, public := l.public.Load(item.SHA256)
+	_, public := l.cache.public.Load(item.SHA256)
 	return public || !item.Restricted
 }
 
@@ -90,19 +106,19 @@ func isLargeWithoutSwarm(item contentstore.Item) bool {
 
 // isValidProof reports whether proof shows that the requesting neighbour knows the info hash of a cached file.
 func (l *neighbourServer) isValidProof(proof string, item contentstore.Item) bool {
-	file, err := l.store.Peek(item)
+	file, err := l.cache.store.Peek(item)
 	if err != nil {
 		return false
 	}
 	defer file.Close()
 	torrent, err := infodict.Make(file, item.Size)
-	return err == nil && hmac.Equal([]byte(proof), []byte(infoHashProof(l.cfg.ID, torrent.InfoHash)))
+	return err == nil && hmac.Equal([]byte(proof), []byte(infoHashProof(l.id, torrent.InfoHash)))
 }
 
 // sendPayload sends a neighbour a payload that this machine has rebuilt from a delta. It checks no permission, because every
 // agent may have every payload.
 func (l *neighbourServer) sendPayload(w http.ResponseWriter, sum string) {
-	file, err := l.OpenRebuilt(sum)
+	file, err := l.payloads.openRebuilt(sum)
 	if err != nil {
 		writeJSON(w, nil, errNotHere())
 		return
@@ -117,21 +133,21 @@ func (l *neighbourServer) sendPayload(w http.ResponseWriter, sum string) {
 func (l *neighbourServer) describeFileState(c api.Content) (holding, error) {
 	// Read the role (what this machine is doing about the file) before checking the cache. A role ends only after the file has
 	// arrived, so at least one of the two checks finds the file.
-	r, hasRole := l.roles.Load(c.SHA256)
-	_, coming := l.fromNodes.Load(c.SHA256)
+	r, hasRole := l.elections.roles.Load(c.SHA256)
+	_, coming := l.downloads.fromNodes.Load(c.SHA256)
 	if hasRole && (r != roleAsks || !coming) {
-		return holding{Role: r.(role), Done: l.downloadOf(c).done()}, nil //nolint:forcetypeassert // roles has no other
+		return holding{Role: r.(role), Done: l.downloads.downloadOf(c).done()}, nil //nolint:forcetypeassert // roles has no other
 	}
-	if l.isRebuilding(c.SHA256) {
+	if l.payloads.isRebuilding(c.SHA256) {
 		return holding{Role: roleRebuilds}, nil
 	}
-	if item, _ := l.store.Get(c.SHA256); isLargeWithoutSwarm(item) && l.Has(c) {
-		return holding{Role: roleLends, Modified: l.store.Modified(c.SHA256)}, nil
+	if item, _ := l.cache.store.Get(c.SHA256); isLargeWithoutSwarm(item) && l.cache.has(c) {
+		return holding{Role: roleLends, Modified: l.cache.store.Modified(c.SHA256)}, nil
 	}
-	if has := l.Has(c); has || coming {
+	if has := l.cache.has(c); has || coming {
 		return holding{Seeds: has}, nil
 	}
-	if l.HasRebuilt(c.SHA256) {
+	if l.payloads.hasRebuilt(c.SHA256) {
 		return holding{Role: roleLends}, nil
 	}
 	return holding{}, errNotHere()
@@ -168,7 +184,7 @@ func (l *neighbourServer) checkMayShare(ctx context.Context, c api.Content) erro
 	if c.Size > api.SmallContent {
 		return errNotHere()
 	}
-	item, _ := l.store.Get(c.SHA256)
+	item, _ := l.cache.store.Get(c.SHA256)
 	if l.isPublic(contentstore.Item{SHA256: c.SHA256, Restricted: item.Restricted || c.Restricted()}) {
 		return nil
 	}

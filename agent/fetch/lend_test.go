@@ -30,9 +30,9 @@ func TestWhatNeighboursGet(t *testing.T) {
 	})
 	require.NoError(t, err)
 	f := offlineFetcher(t)
-	f.store = store
-	f.fetches = contentstore.NewFetches(contentstore.FetchesConfig{Store: store, Logger: log})
-	t.Cleanup(f.fetches.Close)
+	f.cache.store = store
+	f.cache.fetches = contentstore.NewFetches(contentstore.FetchesConfig{Store: store, Logger: log})
+	t.Cleanup(f.cache.fetches.Close)
 	content := func(text string) api.Content {
 		sum := sha256.Sum256([]byte(text))
 		return api.Content{SHA256: hex.EncodeToString(sum[:]), Size: int64(len(text)), Origins: []string{"https://deb.example.org/" + text}}
@@ -41,12 +41,14 @@ func TestWhatNeighboursGet(t *testing.T) {
 	require.NoError(t, os.WriteFile(store.Partial(here.SHA256), []byte("here"), 0o600))
 	require.NoError(t, store.AddFile(store.Partial(here.SHA256), contentstore.ItemOf(here)))
 
-	handler := (&neighbourServer{Fetcher: f, describe: func(_ context.Context, o api.ImageObject) (d api.ImageDescriptor, err error) {
+	server := f.newNeighbourServer()
+	server.describe = func(_ context.Context, o api.ImageObject) (d api.ImageDescriptor, err error) {
 		if o.Repository != "public" {
 			err = errNotHere()
 		}
 		return d, err
-	}}).handler()
+	}
+	handler := server.handler()
 	request := func(method, path string, c api.Content) (int, string) {
 		body, err := json.Marshal(c)
 		require.NoError(t, err)
@@ -71,7 +73,7 @@ func TestWhatNeighboursGet(t *testing.T) {
 	require.NotEqual(t, http.StatusOK, code)
 	code, _ = request(http.MethodPost, contentstore.PathContents+"?have=true", away)
 	require.Equal(t, http.StatusNotFound, code, "a fetch counts only while it is with a node")
-	f.fromNodes.Store(large.SHA256, meter.Packages)
+	f.downloads.fromNodes.Store(large.SHA256, meter.Packages)
 	code, body = request(http.MethodPost, contentstore.PathContents+"?have=true", large)
 	require.Equal(t, http.StatusOK, code)
 	require.JSONEq(t, `{}`, body, "a neighbour must still wait for its turn: the file has not crossed the link")
@@ -108,7 +110,7 @@ func TestLargeLayersNeedAProof(t *testing.T) {
 	torrent, err := infodict.Make(bytes.NewReader(layer), item.Size)
 	require.NoError(t, err)
 
-	handler := (&neighbourServer{Fetcher: &Fetcher{cfg: Config{ID: "a1"}, store: store, log: log}}).handler()
+	handler := (&neighbourServer{id: "a1", cache: &cache{store: store}, sticks: &sticks{}}).handler()
 	for proof, want := range map[string]int{
 		infoHashProof("a1", torrent.InfoHash): http.StatusOK,
 		infoHashProof("a2", torrent.InfoHash): http.StatusNotFound, // a2 has claimed to lend it

@@ -26,14 +26,14 @@ var errSlowLink = errors.New("the link is slower than a rebuild")
 // beginLinkTrial reports whether the file should come whole in order to measure the link. It returns true for at most
 // directTurns files in the life of the process.
 func (c *cachedFile) beginLinkTrial(ctx context.Context) bool {
-	if c.linkChoice().CountsBytes() || c.cfg.Limits.KnowsSpeed() {
+	if c.rebuilds.linkChoice().CountsBytes() || c.cfg.Limits.KnowsSpeed() {
 		return false
 	}
-	begun := c.begun.has(c.file.Content) || c.bytesInPart(c.file.Content) > 0
+	begun := c.rebuilds.begun.has(c.file.Content) || c.cache.bytesInPart(c.file.Content) > 0
 	if begun || !deltaproto.MeasuresLink(c.file.Size) || !c.bypassesSwarm(ctx, c.file) {
 		return false
 	}
-	return c.linkTrials.Add(1) <= directTurns
+	return c.downloads.linkTrials.Add(1) <= directTurns
 }
 
 // fromLinkTrial downloads the whole package from a node, as long as that is quicker than a rebuild. It returns tryNext
@@ -53,7 +53,7 @@ func (c *cachedFile) fromLinkTrial(ctx context.Context) (from Source) {
 		return tryNext
 	}
 	c.recordLinkBytes(ctx, c.file, c.file.Size)
-	c.recordNoDelta(ctx, c.file.Content, errFastLink)
+	c.usage.recordNoDelta(ctx, c.file.Content, errFastLink)
 	return from
 }
 
@@ -62,12 +62,12 @@ func (c *cachedFile) fromLinkTrial(ctx context.Context) (from Source) {
 func (c *cachedFile) awaitSlowLink(ctx context.Context) error {
 	firstByte := time.Now()
 	for backoff.Sleep(ctx, time.Second) {
-		arrived := c.bytesInPart(c.file.Content)
+		arrived := c.cache.bytesInPart(c.file.Content)
 		if arrived == 0 {
 			firstByte = time.Now()
 		}
 		saving := deltaproto.ExpectedSaving(c.file.Size) - arrived
-		if time.Since(firstByte) >= trialTime && c.checkWorthRebuilding(c.file.Size, saving, true) == nil {
+		if time.Since(firstByte) >= trialTime && c.rebuilds.checkWorthRebuilding(c.file.Size, saving, true) == nil {
 			return errSlowLink
 		}
 	}
@@ -76,6 +76,6 @@ func (c *cachedFile) awaitSlowLink(ctx context.Context) error {
 
 // discardPart removes what has arrived of the whole file, after the file was rebuilt.
 func (c *cachedFile) discardPart() {
-	c.unfinished.Delete(c.file.SHA256)
-	_ = os.Remove(c.store.PartOf(c.file.Content)) // a leftover only wastes some space
+	c.downloads.unfinished.Delete(c.file.SHA256)
+	_ = os.Remove(c.cache.store.PartOf(c.file.Content)) // a leftover only wastes some space
 }

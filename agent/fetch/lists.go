@@ -24,17 +24,17 @@ import (
 
 // storeUpload handles a package manager's upload of a file that it already has, such as its current list of packages, and adds
 // the file to the cache.
-func (f *Fetcher) storeUpload(w http.ResponseWriter, r *http.Request) {
+func (ca *cache) storeUpload(w http.ResponseWriter, r *http.Request) {
 	size, _ := strconv.ParseInt(r.URL.Query().Get(local.ParamSize), 10, 64) // Validate refuses 0
 	c := api.Content{SHA256: r.PathValue("sha256"), Size: size}
 	err := c.Validate()
-	if err == nil && f.Has(c) {
+	if err == nil && ca.has(c) {
 		_, err = io.Copy(io.Discard, io.LimitReader(r.Body, size))
 	} else if err == nil {
-		err = f.Add(r.Context(), c, r.Body)
+		err = ca.add(r.Context(), c, r.Body)
 		if err == nil {
 			modified, _ := time.Parse(time.RFC3339, r.URL.Query().Get(local.ParamModified))
-			f.store.SetModified(c.SHA256, modified)
+			ca.store.SetModified(c.SHA256, modified)
 		}
 	}
 	writeJSON(w, struct{}{}, err)
@@ -46,13 +46,13 @@ type unpackedList struct{ *cachedFile }
 
 // stickHelps reports whether a USB stick has brought the packed form of the list.
 func (l unpackedList) stickHelps(ctx context.Context) bool {
-	return l.isOnStick(ctx, l.file.list.Packed)
+	return l.sticks.isOnStick(ctx, l.file.list.Packed)
 }
 
 // fromLocalStore looks for the unpacked list in the cache. If the cache has the packed list, the function declines the download,
 // because the caller can unpack that list itself.
 func (l unpackedList) fromLocalStore(ctx context.Context) (Source, error) {
-	if l.Has(l.file.list.Packed) {
+	if l.cache.has(l.file.list.Packed) {
 		return tryNext, contentstore.ErrDeclined
 	}
 	return l.cachedFile.fromLocalStore(ctx)
@@ -65,14 +65,14 @@ func (unpackedList) fromStick(context.Context) (Source, error) { return tryNext,
 // fetches the delta.
 func (l unpackedList) fromNeighbour(ctx context.Context) (from Source, _ error) {
 	list := l.file.list
-	if list.Packed.Size >= deltaproto.LeastSize && l.Has(list.Base) {
-		l.inSite.whyWhole = l.checkDeltaPaysOff(0, 0, false) // on any link: a patch takes less time than the unpacking that it replaces
+	if list.Packed.Size >= deltaproto.LeastSize && l.cache.has(list.Base) {
+		l.inSite.whyWhole = l.rebuilds.checkDeltaPaysOff(0, 0, false) // on any link: a patch takes less time than the unpacking that it replaces
 		l.inSite.rebuilds = l.inSite.whyWhole == nil
 	}
-	s := l.electRebuilder(ctx, l.download, l.file.Content, l.inSite.rebuilds, l.addToCache(ctx))
+	s := l.elections.electRebuilder(ctx, l.download, l.file.Content, l.inSite.rebuilds, l.addToCache(ctx))
 	if s.role == roleLends {
 		l.countCopy(list.Packed.Size)
-		l.store.SetModified(l.file.SHA256, s.modified)
+		l.cache.store.SetModified(l.file.SHA256, s.modified)
 		from = Source{Neighbour, s.holder}
 	} else if s.holder != "" {
 		from = l.copyFromChosenNeighbour(ctx, s)
@@ -89,27 +89,27 @@ func (l unpackedList) fromDelta(ctx context.Context) (Source, error) {
 	list := l.file.list
 	whyWhole := l.inSite.whyWhole
 	if l.inSite.rebuilds && !l.siteHas(ctx, list.Packed) {
-		whyWhole = l.patchList(ctx, l.download, l.file.Content, list, l.progress)
+		whyWhole = l.deltas.patchList(ctx, l.download, l.file.Content, list, l.progress)
 		if whyWhole == nil {
 			l.cfg.Meter.Got(list.Packed.Size)
 			return Source{Kind: Delta}, nil
 		}
 	}
 	if whyWhole != nil && ctx.Err() == nil && !errors.Is(whyWhole, contentstore.ErrHeld) {
-		l.recordNoDelta(ctx, list.Packed, whyWhole)
+		l.usage.recordNoDelta(ctx, list.Packed, whyWhole)
 	}
 	return tryNext, contentstore.ErrDeclined
 }
 
 // patchList asks a node for the delta from an earlier list of packages to the list c, applies it, and adds c to the cache.
-func (f *Fetcher) patchList(ctx context.Context, d *download, c api.Content, l *local.List, p *contentstore.Progress) error {
+func (dl *deltas) patchList(ctx context.Context, d *download, c api.Content, l *local.List, p *contentstore.Progress) error {
 	req := deltaproto.Request{Result: l.Packed, Base: l.BasePacked, Unpacked: true}
 	var node string
 	var a deltaproto.Answer
-	err := f.retryOverLink(ctx, d, func(ctx context.Context) (err error) {
-		asking, stop := f.withDeltaTimeout(ctx, l.Packed.Size)
+	err := dl.reach.retryOverLink(ctx, d, func(ctx context.Context) (err error) {
+		asking, stop := dl.rebuilds.withDeltaTimeout(ctx, l.Packed.Size)
 		defer stop()
-		node, a, err = f.askForDelta(asking, d, &req)
+		node, a, err = dl.askForDelta(asking, d, &req)
 		if err != nil {
 			return cmp.Or(context.Cause(asking), err)
 		}
@@ -118,25 +118,25 @@ func (f *Fetcher) patchList(ctx context.Context, d *download, c api.Content, l *
 	if err != nil {
 		return err
 	}
-	if err := f.fetchDelta(ctx, d, node, a.Delta, false); err != nil {
+	if err := dl.fetchDelta(ctx, d, node, a.Delta, false); err != nil {
 		return fmt.Errorf("get the delta: %w", err)
 	}
 	var applying error // unlike the errors of Section, this error may be the delta's fault
-	err = f.store.Section(a.Delta.SHA256, func(patch *io.SectionReader) error {
-		return f.store.Section(l.Base.SHA256, func(base *io.SectionReader) error {
-			applying = f.addWritten(ctx, c, func(w io.Writer) error { return delta.Apply(progressWriter{w, p}, base, base.Size(), c.Size, patch) })
+	err = dl.cache.store.Section(a.Delta.SHA256, func(patch *io.SectionReader) error {
+		return dl.cache.store.Section(l.Base.SHA256, func(base *io.SectionReader) error {
+			applying = dl.cache.addWritten(ctx, c, func(w io.Writer) error { return delta.Apply(progressWriter{w, p}, base, base.Size(), c.Size, patch) })
 			return applying
 		})
 	})
 	req.Failed = isDeltaWrong(applying)
 	if req.Failed {
-		_, _ = f.postDelta(ctx, d, node, &req) // if this report is lost, the next machine sends one
+		_, _ = dl.postDelta(ctx, d, node, &req) // if this report is lost, the next machine sends one
 	}
 	if err != nil {
 		return err
 	}
-	f.store.SetModified(c.SHA256, a.Modified)
-	f.recordUsage(meter.Packages, api.MirrorUsage{Rebuilt: 1, Saved: l.Packed.Size - a.Delta.Size})
+	dl.cache.store.SetModified(c.SHA256, a.Modified)
+	dl.usage.recordUsage(meter.Packages, api.MirrorUsage{Rebuilt: 1, Saved: l.Packed.Size - a.Delta.Size})
 	return nil
 }
 
@@ -145,10 +145,10 @@ const listPatience = time.Minute
 
 // withDeltaTimeout limits the wait for a node to make the delta for a package list of size bytes. The limit is a little longer
 // than the download of the whole list would take. There is no limit if bytes on the link must be saved.
-func (f *Fetcher) withDeltaTimeout(ctx context.Context, size int64) (context.Context, context.CancelFunc) {
-	if f.mustSaveBytes() || f.cfg.Limits.Settings().Get(api.SettingAgentDeltas) == api.DeltasAlways {
+func (r *rebuilds) withDeltaTimeout(ctx context.Context, size int64) (context.Context, context.CancelFunc) {
+	if r.mustSaveBytes() || r.limits.Settings().Get(api.SettingAgentDeltas) == api.DeltasAlways {
 		return context.WithCancel(ctx)
 	}
-	speed := cmp.Or(f.cfg.Limits.Speed(), ratePerDownload).BytesPerSecond()
+	speed := cmp.Or(r.limits.Speed(), ratePerDownload).BytesPerSecond()
 	return context.WithTimeoutCause(ctx, listPatience+time.Duration(float64(size)/speed*float64(time.Second)), errFastLink)
 }

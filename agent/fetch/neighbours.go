@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"sync"
 	"time"
 
 	"redflag/api"
@@ -27,6 +28,47 @@ const (
 	// maxNeighbours is how many neighbours are asked for each file.
 	maxNeighbours = 16
 )
+
+// neighbours sends requests to the site's other machines, and skips those that have been too slow. It is safe for concurrent
+// use. Only slow changes, and has its own lock.
+type neighbours struct {
+	addrs func(context.Context) map[string]string // returns their addresses by ID
+	http  *http.Client
+	slow  skipList // by address
+}
+
+// skipList has the sources that are left out for neighbourPause after a failure. Its zero value is ready, and safe for
+// concurrent use.
+type skipList struct {
+	mu    sync.Mutex // guards until
+	until map[string]time.Time
+}
+
+// add begins the pause of a source, and forgets the pauses that have ended.
+func (l *skipList) add(source string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.until == nil {
+		l.until = map[string]time.Time{}
+	}
+	now := time.Now()
+	maps.DeleteFunc(l.until, func(_ string, until time.Time) bool { return now.After(until) })
+	l.until[source] = now.Add(neighbourPause)
+}
+
+// remove ends the pause of a source.
+func (l *skipList) remove(source string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.until, source)
+}
+
+// has reports whether a source is left out now.
+func (l *skipList) has(source string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return time.Now().Before(l.until[source])
+}
 
 // holding is the answer of a neighbour that has a file or is getting it. If Role is empty, it downloads or has downloaded the
 // whole file.
@@ -61,10 +103,10 @@ func (c *cachedFile) copyFromChosenNeighbour(ctx context.Context, s survey) Sour
 	if c.file.Size > api.SmallContent || id == c.cfg.ID {
 		return tryNext
 	}
-	err := c.retryOverLink(ctx, c.download, func(ctx context.Context) error {
+	err := c.reach.retryOverLink(ctx, c.download, func(ctx context.Context) error {
 		err := c.pullFrom(ctx, s.addrs[id], c.file.Content, c.progress)
-		if isInterruption(err) && c.mayWaitForLink(c.download) {
-			_ = c.checkLink(ctx) // wait only if this machine cannot reach a node either
+		if isInterruption(err) && c.jobs.mayWaitForLink(c.download) {
+			_ = c.reach.checkLink(ctx) // wait only if this machine cannot reach a node either
 		}
 		return err
 	})
@@ -81,19 +123,19 @@ func (f *Fetcher) pullFrom(ctx context.Context, addr string, c api.Content, p *c
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	go func() {
-		for got := int64(-1); got != f.received.Load() && ctx.Err() == nil; {
-			got = f.received.Load()
+		for got := int64(-1); got != f.usage.received.Load() && ctx.Err() == nil; {
+			got = f.usage.received.Load()
 			backoff.Sleep(ctx, siteTime)
 		}
 		cancel(errUndelivered)
 	}()
-	_, err := f.store.Pull(ctx, contentstore.Source{Client: f.neighbourClient(addr), Patience: f.cfg.Swarm.Patience}, c, p)
+	_, err := f.cache.store.Pull(ctx, contentstore.Source{Client: f.neighbours.neighbourClient(addr), Patience: f.cfg.Swarm.Patience}, c, p)
 	return err
 }
 
 // neighbourClient returns a client for the neighbour at an address.
-func (f *Fetcher) neighbourClient(addr string) *api.Client {
-	return api.MemberClient(f.neighbours, "https://"+addr)
+func (n *neighbours) neighbourClient(addr string) *api.Client {
+	return api.MemberClient(n.http, "https://"+addr)
 }
 
 // reply is what a neighbour has said about content.
@@ -105,15 +147,15 @@ type reply struct {
 
 // askAll asks up to maxNeighbours neighbours at once whether they have a file. It leaves out the neighbours in skip. It returns
 // the neighbours' addresses by ID, and their replies as they arrive.
-func (f *Fetcher) askAll(ctx context.Context, c api.Content, skip []string) (map[string]string, iter.Seq[reply]) {
-	addrs := f.cfg.Swarm.Neighbours(ctx)
-	maps.DeleteFunc(addrs, func(id, addr string) bool { return f.isSkipped(addr) || slices.Contains(skip, id) })
+func (n *neighbours) askAll(ctx context.Context, c api.Content, skip []string) (map[string]string, iter.Seq[reply]) {
+	addrs := n.addrs(ctx)
+	maps.DeleteFunc(addrs, func(id, addr string) bool { return n.isSkipped(addr) || slices.Contains(skip, id) })
 	ids := plan.Ranked(c.SHA256, slices.Collect(maps.Keys(addrs)))
 	ids = ids[:min(len(ids), maxNeighbours)]
 	replies := make(chan reply, len(ids))
 	for _, id := range ids {
 		go func() {
-			h, err := f.askAboutFile(ctx, addrs[id], c)
+			h, err := n.askAboutFile(ctx, addrs[id], c)
 			replies <- reply{id, h, err}
 		}()
 	}
@@ -128,8 +170,8 @@ func (f *Fetcher) askAll(ctx context.Context, c api.Content, skip []string) (map
 
 // seededInSite reports whether a neighbour has the whole of a large file. A neighbour that is still downloading the file does not
 // count, because the rest has yet to cross the site's link.
-func (f *Fetcher) seededInSite(ctx context.Context, c api.Content) bool {
-	_, replies := f.askAll(ctx, c, nil)
+func (n *neighbours) seededInSite(ctx context.Context, c api.Content) bool {
+	_, replies := n.askAll(ctx, c, nil)
 	for r := range replies {
 		if r.err == nil && r.Seeds {
 			return true
@@ -139,15 +181,15 @@ func (f *Fetcher) seededInSite(ctx context.Context, c api.Content) bool {
 }
 
 // survey asks the neighbours, except for those in skip, whether they have a file or are getting it, and sums up their replies.
-func (f *Fetcher) survey(ctx context.Context, c api.Content, skip []string) survey {
-	return surveyOf(f.askAll(ctx, c, skip))
+func (n *neighbours) survey(ctx context.Context, c api.Content, skip []string) survey {
+	return surveyOf(n.askAll(ctx, c, skip))
 }
 
 // surveyWithoutNodes asks the neighbours about a file that no node delivers. Without a node there is no swarm, so a neighbour
 // that has the whole file gets roleLends, which means that the file can be copied from there directly. Neighbours that still
 // expect the file from a node are ignored.
-func (f *Fetcher) surveyWithoutNodes(ctx context.Context, c api.Content, skip []string) survey {
-	addrs, replies := f.askAll(ctx, c, skip)
+func (n *neighbours) surveyWithoutNodes(ctx context.Context, c api.Content, skip []string) survey {
+	addrs, replies := n.askAll(ctx, c, skip)
 	return surveyOf(addrs, func(yield func(reply) bool) {
 		for r := range replies {
 			if r.Seeds {
@@ -184,26 +226,23 @@ func surveyOf(addrs map[string]string, replies iter.Seq[reply]) survey {
 }
 
 // askAboutFile asks one neighbour whether it has a file or is getting the file. If neither is so, the error has api.CodeNotFound.
-func (f *Fetcher) askAboutFile(ctx context.Context, addr string, c api.Content) (h holding, err error) {
-	err = f.askNeighbour(ctx, addr, http.MethodPost, contentstore.PathContents+"?have=true", c, &h)
+func (n *neighbours) askAboutFile(ctx context.Context, addr string, c api.Content) (h holding, err error) {
+	err = n.askNeighbour(ctx, addr, http.MethodPost, contentstore.PathContents+"?have=true", c, &h)
 	return h, err
 }
 
 // askNeighbour sends a small request to a neighbour, and waits up to neighbourWait even if ctx ends. A neighbour that is too
 // slow is then skipped for a while, so that a machine that is switched off does not delay every package.
-func (f *Fetcher) askNeighbour(ctx context.Context, addr, method, path string, in, out any) error {
+func (n *neighbours) askNeighbour(ctx context.Context, addr, method, path string, in, out any) error {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), neighbourWait)
 	defer cancel()
-	err := f.neighbourClient(addr).Do(ctx, method, path, in, out)
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	err := n.neighbourClient(addr).Do(ctx, method, path, in, out)
 	switch {
 	case err == nil, api.CodeOf(err) == api.CodeNotFound:
-		delete(f.silent, addr)
+		n.slow.remove(addr)
 	case time.Since(began) > neighbourWait/2:
-		maps.DeleteFunc(f.silent, func(_ string, until time.Time) bool { return began.After(until) })
-		f.silent[addr] = time.Now().Add(neighbourPause)
+		n.slow.add(addr)
 	}
 	return err
 }

@@ -56,12 +56,12 @@ func (o *offered) simplerFormMayWork(err error) bool {
 
 // requestDelta asks a node for a delta from the base b to the file c, and checks that this machine can apply the delta. The delta
 // is not downloaded yet. For a package, the function asks for the format form first, and then for simpler formats.
-func (f *Fetcher) requestDelta(ctx context.Context, d *download, c api.Content, b *base, form deltaproto.Form) (_ *offered, err error) {
+func (dl *deltas) requestDelta(ctx context.Context, d *download, c api.Content, b *base, form deltaproto.Form) (_ *offered, err error) {
 	req := deltaproto.Request{Result: c, Base: b.file, Version: rebuild.Version}
 	if b.installed != nil {
 		req.Installed, err = b.installed.Check(ctx)
 	} else if b.onStick {
-		req.Installed, err = f.cacheImportedBase(ctx, b)
+		req.Installed, err = dl.sticks.cacheImportedBase(ctx, b)
 	}
 	if err != nil {
 		return nil, err
@@ -71,12 +71,12 @@ func (f *Fetcher) requestDelta(ctx context.Context, d *download, c api.Content, 
 	}
 	for {
 		o := &offered{req: req}
-		err := f.retryOverLink(ctx, d, func(ctx context.Context) (err error) {
-			o.node, o.Answer, err = f.askForDelta(ctx, d, &req)
+		err := dl.reach.retryOverLink(ctx, d, func(ctx context.Context) (err error) {
+			o.node, o.Answer, err = dl.askForDelta(ctx, d, &req)
 			return err
 		})
 		if err == nil {
-			err = f.checkOffer(ctx, o)
+			err = dl.checkOffer(ctx, o)
 		}
 		if err == nil || !o.simplerFormMayWork(err) {
 			return o, err
@@ -87,39 +87,39 @@ func (f *Fetcher) requestDelta(ctx context.Context, d *download, c api.Content, 
 
 // checkOffer returns an error unless this machine has the disk space, memory and compressors to apply an offered delta. The delta
 // must also save enough bytes to be worth the rebuild.
-func (f *Fetcher) checkOffer(ctx context.Context, o *offered) error {
+func (dl *deltas) checkOffer(ctx context.Context, o *offered) error {
 	c := o.req.Result
-	if err := f.checkCanApply(c, o.Answer, c.Size-o.Delta.Size); err != nil {
+	if err := dl.checkCanApply(c, o.Answer, c.Size-o.Delta.Size); err != nil {
 		return err
 	}
 	probe := func() error { return rebuild.Check(ctx, o.Probes) }
-	err := checkMemory(memoryFor(o.Needs), f.memoryWhenIdle())
+	err := checkMemory(memoryFor(o.Needs), dl.rebuilds.memoryWhenIdle())
 	if err == nil {
 		err = probe()
 	}
 	if errors.Is(err, rebuild.ErrMemory) { // another rebuild may be using the memory
-		err = f.rebuildExclusively(ctx, o.Needs, probe)
+		err = dl.rebuilds.rebuildExclusively(ctx, o.Needs, probe)
 	}
-	if errors.Is(err, rebuild.ErrMemory) && f.begun.has(c) {
+	if errors.Is(err, rebuild.ErrMemory) && dl.rebuilds.begun.has(c) {
 		return nil // the delta waits for memory
 	}
 	if errors.Is(err, rebuild.ErrUnproven) {
 		o.unproven = true
-		return f.zstdTrials.of(c).allows(f.bytesAtStake(o))
+		return dl.rebuilds.zstdTrials.of(c).allows(dl.rebuilds.bytesAtStake(o))
 	}
 	return err
 }
 
 // askForDelta waits until a node has a delta, and returns the address of that node with its answer. All machines of
 // a region ask the same node about a file, so that each delta is made once.
-func (f *Fetcher) askForDelta(ctx context.Context, d *download, req *deltaproto.Request) (addr string, a deltaproto.Answer, err error) {
+func (dl *deltas) askForDelta(ctx context.Context, d *download, req *deltaproto.Request) (addr string, a deltaproto.Answer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, makeTime+makeTimePerMB*time.Duration(req.Result.Size>>20))
 	defer cancel()
-	addrs := maps.Collect(f.usableNodes())
-	err = f.errNoNode()
+	addrs := maps.Collect(dl.reach.usableNodes())
+	err = dl.reach.errNoNode()
 	for _, id := range plan.Ranked(req.Result.SHA256, slices.Collect(maps.Keys(addrs))) {
 		addr = addrs[id]
-		a, err = f.awaitDelta(ctx, d, addr, req)
+		a, err = dl.awaitDelta(ctx, d, addr, req)
 		if err == nil || ctx.Err() != nil || !isInterruption(err) {
 			break
 		}
@@ -140,10 +140,10 @@ func (f *Fetcher) askForDelta(ctx context.Context, d *download, req *deltaproto.
 }
 
 // awaitDelta asks one node for a delta, at most once a second, until the node has finished making the delta.
-func (f *Fetcher) awaitDelta(ctx context.Context, d *download, addr string, req *deltaproto.Request) (deltaproto.Answer, error) {
+func (dl *deltas) awaitDelta(ctx context.Context, d *download, addr string, req *deltaproto.Request) (deltaproto.Answer, error) {
 	for {
 		next := time.Now().Add(time.Second) // limits the request rate if the node answers at once
-		a, err := f.postDelta(ctx, d, addr, req)
+		a, err := dl.postDelta(ctx, d, addr, req)
 		if err != nil || a.Outcome != deltaproto.Pending {
 			return a, err
 		}
@@ -152,14 +152,14 @@ func (f *Fetcher) awaitDelta(ctx context.Context, d *download, addr string, req 
 }
 
 // postDelta sends one request for a delta to a node, when it is this request's turn on the link.
-func (f *Fetcher) postDelta(ctx context.Context, d *download, addr string, req *deltaproto.Request) (a deltaproto.Answer, err error) {
-	done, err := f.requestLimiter(meter.OfContent(req.Result.Restricted()), offerRequest(req.Result))(ctx)
+func (dl *deltas) postDelta(ctx context.Context, d *download, addr string, req *deltaproto.Request) (a deltaproto.Answer, err error) {
+	done, err := dl.reach.requestLimiter(meter.OfContent(req.Result.Restricted()), offerRequest(req.Result))(ctx)
 	if err != nil {
 		return a, err
 	}
 	defer done()
-	ctx, watch := contentstore.WatchStall(ctx, func() time.Duration { return deltaproto.HoldTime + f.cfg.Swarm.Patience() })
+	ctx, watch := contentstore.WatchStall(ctx, func() time.Duration { return deltaproto.HoldTime + dl.reach.patience() })
 	defer watch.Stop()
-	err = f.nodeClientFor(d, addr).Do(ctx, http.MethodPost, deltaproto.Path, req, &a)
+	err = dl.reach.nodeClientFor(d, addr).Do(ctx, http.MethodPost, deltaproto.Path, req, &a)
 	return a, err
 }

@@ -81,14 +81,14 @@ func (f *Fetcher) webOrigin(r local.Request) *Origin {
 // elect one machine to download it. The others copy the file from that machine.
 func (f *Fetcher) fromOrigin(ctx context.Context, d *download, file File, origin *Origin, p *contentstore.Progress) (Source, error) {
 	c := file.Content
-	cost := link.Download{Name: c.SHA256, Priority: f.priority(file.purpose()), Missing: func() int64 { return max(0, c.Size-f.bytesInPart(c)) }}
+	cost := link.Download{Name: c.SHA256, Priority: f.jobs.priority(file.purpose()), Missing: func() int64 { return max(0, c.Size-f.cache.bytesInPart(c)) }}
 	if origin.Private {
 		cost.Name += " " + f.cfg.ID // the site pays for each machine
 	} else {
-		s := f.runElection(ctx, d, f.surveyWithoutNodes, c, true, f.verifyAndAdd(ctx, c, p))
-		defer f.roles.Delete(c.SHA256)
+		s := f.elections.runElection(ctx, d, f.neighbours.surveyWithoutNodes, c, true, f.cache.verifyAndAdd(ctx, c, p))
+		defer f.elections.roles.Delete(c.SHA256)
 		if s.role == roleLends {
-			f.recordUsage(file.purpose(), api.MirrorUsage{Contents: 1, FromPeers: c.Size})
+			f.usage.recordUsage(file.purpose(), api.MirrorUsage{Contents: 1, FromPeers: c.Size})
 			f.cfg.Swarm.NoteFile(ctx, c.SHA256, c.Size, 0)
 			return Source{Neighbour, s.holder}, nil
 		}
@@ -98,13 +98,13 @@ func (f *Fetcher) fromOrigin(ctx context.Context, d *download, file File, origin
 		return tryNext, err
 	}
 	if c.Restricted() && !origin.Private {
-		f.public.Store(c.SHA256, true)
+		f.cache.public.Store(c.SHA256, true)
 	}
 	if !origin.Private {
 		f.cfg.Swarm.NoteFile(ctx, c.SHA256, c.Size, c.Size)
 	}
-	f.recordUsage(file.purpose(), api.MirrorUsage{Refused: 1})
-	f.countUpstream(file.purpose(), c.Size)
+	f.usage.recordUsage(file.purpose(), api.MirrorUsage{Refused: 1})
+	f.usage.countUpstream(file.purpose(), c.Size)
 	return Source{Kind: Upstream}, nil
 }
 
@@ -114,7 +114,7 @@ func (f *Fetcher) downloadFromOrigin(ctx context.Context, d *download, c api.Con
 	most := int64(0)
 	repeats := 0
 	for tries := 1; ; tries++ {
-		err := f.store.Receive(ctx, c, p, f.cfg.Swarm.Patience, origin.Open)
+		err := f.cache.store.Receive(ctx, c, p, f.cfg.Swarm.Patience, origin.Open)
 		_, unreached := errors.AsType[*url.Error](err)
 		mayPass := unreached || isInterruption(err) || api.CodeOf(err) == api.CodeUnavailable
 		if err == nil || ctx.Err() != nil || !mayPass {
@@ -130,10 +130,10 @@ func (f *Fetcher) downloadFromOrigin(ctx context.Context, d *download, c api.Con
 			most = p.Done()
 			tries = 0
 		}
-		if f.waitIfLinkLost(ctx, d) {
+		if f.reach.waitIfLinkLost(ctx, d) {
 			tries = 0
 		}
-		if tries == originTries || !f.mayWaitForLink(d) {
+		if tries == originTries || !f.jobs.mayWaitForLink(d) {
 			return err
 		}
 	}
@@ -144,10 +144,10 @@ const originTries = 2
 
 // waitIfLinkLost waits for the site's link to return if the link is lost and the download is for a command. It returns true only
 // if it has waited and the nodes answer again.
-func (f *Fetcher) waitIfLinkLost(ctx context.Context, d *download) bool {
-	if !f.mayWaitForLink(d) || f.checkLink(ctx) == nil {
+func (r *reachability) waitIfLinkLost(ctx context.Context, d *download) bool {
+	if !r.jobs.mayWaitForLink(d) || r.checkLink(ctx) == nil {
 		return false
 	}
-	f.outage.forget() // the link may have failed after the nodes
-	return f.awaitLink(ctx, d) == nil
+	r.outage.forget() // the link may have failed after the nodes
+	return r.awaitLink(ctx, d) == nil
 }

@@ -14,10 +14,10 @@ import (
 // node has no room or cannot be reached, and the origin fails too, a command downloads the file from another region directly.
 
 // otherNodes returns clients of the nodes of other regions that are not silent, the best first.
-func (f *Fetcher) otherNodes(d *download) iter.Seq[*api.Client] {
+func (r *reachability) otherNodes(d *download) iter.Seq[*api.Client] {
 	return func(yield func(*api.Client) bool) {
-		for _, n := range f.cfg.Nodes.Others() {
-			if f.reach.silentSince(n.Addr).IsZero() && !yield(f.nodeClientFor(d, n.Addr)) {
+		for _, n := range r.nodes.Others() {
+			if r.silent.silentSince(n.Addr).IsZero() && !yield(r.nodeClientFor(d, n.Addr)) {
 				return
 			}
 		}
@@ -30,9 +30,9 @@ var errNoOtherRegion = errors.New("no node of another region has the file")
 // server, so that only one machine of the site downloads the file.
 func (f *Fetcher) fromOtherRegion(ctx context.Context, d *download, file File, p *contentstore.Progress) (Source, error) {
 	c := file.Content
-	f.renewToken(ctx, d)
-	for node := range f.otherNodes(d) {
-		if !f.nodeHas(ctx, node, c) {
+	f.reach.renewToken(ctx, d)
+	for node := range f.reach.otherNodes(d) {
+		if !f.reach.nodeHas(ctx, node, c) {
 			continue
 		}
 		source := &Origin{Content: c, Private: d.currentToken() != "", Open: func(ctx context.Context, at int64) (*http.Response, error) {
@@ -45,8 +45,8 @@ func (f *Fetcher) fromOtherRegion(ctx context.Context, d *download, file File, p
 }
 
 // nodeHas asks a node whether it has the whole of a file. No answer counts as no.
-func (f *Fetcher) nodeHas(ctx context.Context, node *api.Client, c api.Content) (has bool) {
-	ctx, watch := contentstore.WatchStall(ctx, f.cfg.Swarm.Patience)
+func (r *reachability) nodeHas(ctx context.Context, node *api.Client, c api.Content) (has bool) {
+	ctx, watch := contentstore.WatchStall(ctx, r.patience)
 	defer watch.Stop()
 	return node.Do(ctx, http.MethodGet, contentstore.PathContents+"/"+c.SHA256+"/complete", nil, &has) == nil && has
 }
@@ -56,7 +56,7 @@ func (f *Fetcher) nodeHas(ctx context.Context, node *api.Client, c api.Content) 
 func (f *Fetcher) describeInOtherRegion(ctx context.Context, caller *download, o api.ImageObject) (d api.ImageDescriptor, ok bool) {
 	ctx, watch := contentstore.WatchStall(ctx, f.cfg.Swarm.Patience)
 	defer watch.Stop()
-	for node := range f.otherNodes(caller) {
+	for node := range f.reach.otherNodes(caller) {
 		err := node.Do(ctx, http.MethodPost, contentstore.PathImages, o, &d)
 		if !isInterruption(err) {
 			return d, err == nil

@@ -23,7 +23,7 @@ const (
 
 // outage records which other hosts have answered since the region's nodes fell silent.
 type outage struct {
-	mu    sync.Mutex
+	mu    sync.Mutex // guards the fields below, and the entries of hosts
 	since time.Time
 	hosts map[string]*hostAnswers // by the host of the origin; "" for files without one
 }
@@ -45,17 +45,17 @@ type hostAnswers struct {
 // onlyNodesDown reports whether the site's link works although no node of the region answers. The link counts as working once the
 // file's origin server or another region has answered for long enough. The function starts its checks in the background, and does
 // not block.
-func (f *Fetcher) onlyNodesDown(ctx context.Context, d *download) bool {
+func (r *reachability) onlyNodesDown(ctx context.Context, d *download) bool {
 	origin := d.origin.Load()
-	needed := max(restartTime, f.cfg.Swarm.Patience())
-	if origin != nil && f.bytesInSwarm(origin.Content) > 0 {
+	needed := max(restartTime, r.patience())
+	if origin != nil && r.bytesInSwarm(origin.Content) > 0 {
 		needed = begunTime
 	}
-	since := f.nodesSilentSince()
+	since := r.nodesSilentSince()
 	if since.IsZero() {
 		return false
 	}
-	o := &f.outage
+	o := &r.outage
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if !o.since.Equal(since) {
@@ -66,23 +66,23 @@ func (f *Fetcher) onlyNodesDown(ctx context.Context, d *download) bool {
 	o.hosts[origin.host()] = w
 	if !w.looking && time.Since(w.looked) >= probeInterval {
 		w.looking = true
-		go f.probeLink(context.WithoutCancel(ctx), origin, w, since)
+		go r.probeLink(context.WithoutCancel(ctx), origin, w, since)
 	}
 	return w.last.Sub(w.first) >= needed
 }
 
 // probeLink checks once whether the site's link works while the region's nodes are silent, and records the result in w. The link
 // works if the origin serves the file, or if a poll was answered after the time since.
-func (f *Fetcher) probeLink(ctx context.Context, origin *Origin, w *hostAnswers, since time.Time) {
-	ctx, cancel := context.WithTimeout(ctx, f.cfg.Swarm.Patience())
+func (r *reachability) probeLink(ctx context.Context, origin *Origin, w *hostAnswers, since time.Time) {
+	ctx, cancel := context.WithTimeout(ctx, r.patience())
 	defer cancel()
-	defer context.AfterFunc(f.reach.ctx, cancel)() //nolint:contextcheck // the check continues after this download ends, until the fetcher closes
-	answered := f.lastAnswer()
+	defer context.AfterFunc(r.silent.ctx, cancel)() //nolint:contextcheck // the check continues after this download ends, until the fetcher closes
+	answered := r.jobs.lastAnswer()
 	if origin.servesFile(ctx) {
 		answered = time.Now()
 	}
-	f.outage.mu.Lock()
-	defer f.outage.mu.Unlock()
+	r.outage.mu.Lock()
+	defer r.outage.mu.Unlock()
 	*w = hostAnswers{looked: time.Now(), first: cmp.Or(w.first, answered), last: answered}
 	if !answered.After(since) {
 		w.first = time.Time{}
@@ -91,7 +91,7 @@ func (f *Fetcher) probeLink(ctx context.Context, origin *Origin, w *hostAnswers,
 }
 
 // bytesInSwarm returns how many bytes of a file the swarm has already written to the disk.
-func (f *Fetcher) bytesInSwarm(c api.Content) int64 {
-	item, _ := f.store.Get(c.SHA256)
-	return f.cfg.Swarm.Stored(item.InfoHash)
+func (ca *cache) bytesInSwarm(c api.Content) int64 {
+	item, _ := ca.store.Get(c.SHA256)
+	return ca.stored(item.InfoHash)
 }

@@ -109,7 +109,7 @@ func (p *payload) urgent() (urgent bool) {
 
 // stickHelps reports whether a USB stick has brought the payload, or an earlier version that is a better base for a delta.
 func (p *payload) stickHelps(ctx context.Context) bool {
-	if p.isOnStick(ctx, fileOf(p.Target)) {
+	if p.sticks.isOnStick(ctx, fileOf(p.Target)) {
 		return true
 	}
 	_, _, isBase := p.stickBase(ctx, p.Target, p.Installed)
@@ -228,7 +228,7 @@ func (p *payload) fromLeader(ctx context.Context) (Source, error) {
 	}
 	p.job.setPhase(api.PhaseDownloading)
 	content := api.Content{SHA256: p.record.SHA256, Size: p.record.Length}
-	s := p.electRebuilder(ctx, p.download, content, false, func(from io.Reader) error { return p.storeCopy(p.Target, from) })
+	s := p.elections.electRebuilder(ctx, p.download, content, false, func(from io.Reader) error { return p.storeCopy(p.Target, from) })
 	if s.role != roleLends {
 		return tryNext, context.Cause(ctx)
 	}
@@ -252,7 +252,7 @@ func (p *payload) letDeltaNeighboursGoFirst(ctx context.Context) {
 		return
 	}
 	p.job.setPhase(api.PhaseDownloading)
-	p.awaitDeltaNeighbours(ctx, p.Target.Custom.Name, p.Target.Custom.Version)
+	p.neighbours.awaitDeltaNeighbours(ctx, p.Target.Custom.Name, p.Target.Custom.Version)
 }
 
 // fromNode downloads the whole payload from the swarm, in which nodes and other agents share it.

@@ -51,7 +51,7 @@ func (p *payload) inBestFormat(ctx context.Context, quick trust.Target) trust.Ta
 		return compact
 	case p.cfg.Payloads.InSite(ctx, quick.Custom.InfoHash):
 		return quick
-	case p.prefersCompact(quick.Custom.Coding.Length, quick.Length-compact.Length), p.cfg.Payloads.InSite(ctx, compact.Custom.InfoHash):
+	case p.rebuilds.prefersCompact(quick.Custom.Coding.Length, quick.Length-compact.Length), p.cfg.Payloads.InSite(ctx, compact.Custom.InfoHash):
 		return compact
 	}
 	return quick
@@ -62,18 +62,17 @@ func (p *payload) inBestFormat(ctx context.Context, quick trust.Target) trust.Ta
 func (p *payload) downloadDelta(ctx context.Context, d trust.Target, cur *versions.Record) error {
 	how := d.Custom.Coding
 	if rebuild.NeedsProgram(d.Custom.FileName) {
-		if err := p.checkWorthRebuilding(how.Length, how.Length-d.Length, true); err != nil {
+		if err := p.rebuilds.checkWorthRebuilding(how.Length, how.Length-d.Length, true); err != nil {
 			return err
 		}
-		if err := checkMemory(rebuild.ProgramMemory, p.memoryWhenIdle()); err != nil { // only the delta has the exact amount
+		if err := checkMemory(rebuild.ProgramMemory, p.rebuilds.memoryWhenIdle()); err != nil { // only the delta has the exact amount
 			return err
 		}
 	}
 	if err := p.protectFromCleanup(cur.SHA256, how.SHA256); err != nil {
 		return err
 	}
-	p.rebuildingPayloads.Store(how.SHA256, true)
-	defer p.rebuildingPayloads.Delete(how.SHA256)
+	defer p.payloads.markRebuilding(how.SHA256)()
 	// Verify the installed payload before downloading anything: it may have been changed.
 	base, done, err := p.openBase(cur)
 	if err != nil {
@@ -102,7 +101,7 @@ func (p *payload) downloadDelta(ctx context.Context, d trust.Target, cur *versio
 		return p.rebuildPayload(ctx, base, patch, how, needs)
 	})
 	if ctx.Err() == nil && err != nil {
-		p.abandonRebuild(result)
+		p.rebuilds.abandonRebuild(result)
 	}
 	if err != nil {
 		return fmt.Errorf("apply delta from %s: %w", cur.Version, err)
@@ -116,9 +115,9 @@ func (f *Fetcher) rebuildPayload(ctx context.Context, base io.ReaderAt, patch io
 	if needs.Scratch == 0 { // a plain patch is quick, and must not wait behind the slow rebuild of a kernel
 		return f.payloads.applyDelta(ctx, base, patch, how, "")
 	}
-	return f.rebuildExclusively(ctx, needs, func() error {
+	return f.rebuilds.rebuildExclusively(ctx, needs, func() error {
 		result := api.Content{SHA256: how.SHA256, Size: how.Length}
-		return f.interrupted.resume(ctx, result, func(pieces string) error {
+		return f.rebuilds.interrupted.resume(ctx, result, func(pieces string) error {
 			return f.payloads.applyDelta(ctx, base, patch, how, pieces)
 		})
 	})
@@ -152,17 +151,17 @@ func (p *payload) applyOrWait(ctx context.Context, result api.Content, apply fun
 	if p.urgent() {
 		return apply()
 	}
-	if !p.begun.has(result) {
-		p.begun.begin(result, deltaproto.Compact) // any format will do: the payload store knows the real one
+	if !p.rebuilds.begun.has(result) {
+		p.rebuilds.begun.begin(result, deltaproto.Compact) // any format will do: the payload store knows the real one
 	}
-	err := p.applyWhenMemoryAllows(ctx, p.download, result, apply, func() error {
+	err := p.rebuilds.applyWhenMemoryAllows(ctx, p.download, result, apply, func() error {
 		if p.cfg.Limits.Settings().Get(api.SettingAgentDeltas) == api.DeltasNever {
 			return errOff
 		}
 		return nil
 	})
 	if ctx.Err() == nil {
-		p.begun.end(result)
+		p.rebuilds.begun.end(result)
 	}
 	return err
 }
@@ -175,5 +174,5 @@ func (p *payload) siteGetsWhole(ctx context.Context, target, delta trust.Target)
 		return false
 	}
 	length, sum := target.Content()
-	return p.neighbourGetsWhole(ctx, api.Content{SHA256: sum, Size: length}) || p.cfg.Payloads.InSite(ctx, target.Custom.InfoHash)
+	return p.neighbours.neighbourGetsWhole(ctx, api.Content{SHA256: sum, Size: length}) || p.cfg.Payloads.InSite(ctx, target.Custom.InfoHash)
 }

@@ -36,9 +36,9 @@ func TestMachineKeepsToTheFormatThatIsPaidFor(t *testing.T) {
 		for paid, want := range map[paidFor]string{{}: preferred, {begun: other}: other, {inSite: other}: other} {
 			f := offlineFetcher(t)
 			f.cfg.Payloads = paid
-			f.cfg.Metered = func() bool { return true }
+			f.rebuilds.metered = func() bool { return true }
 			if preferred == "compact" { // that format needs spare memory
-				f.cfg.Memory = func() (int64, bool) { return 8 << 30, true }
+				f.rebuilds.memory = func() (int64, bool) { return 8 << 30, true }
 			}
 			p := &payload{Fetcher: f}
 			assert.Equal(t, want, p.inBestFormat(t.Context(), delta).Custom.InfoHash, "%+v", paid)

@@ -21,10 +21,10 @@ func isStoredOnce(r *versions.Record) bool {
 	return durable.CanLink && footprint.IsPlainFile(r.Coding, r.Install)
 }
 
-// LinkPayload makes path a hard link to the downloaded payload of a version, and returns an error unless that file has the
+// link makes path a hard link to the downloaded payload of a version, and returns an error unless that file has the
 // signed bytes. It reports false if the caller has to copy the payload instead, for example because it is compressed.
-func (f *Fetcher) LinkPayload(path string, r *versions.Record) (linked bool, err error) {
-	src, err := f.payloads.open(r)
+func (s *payloadStore) link(path string, r *versions.Record) (linked bool, err error) {
+	src, err := s.open(r)
 	if err != nil {
 		return false, err
 	}
@@ -33,16 +33,16 @@ func (f *Fetcher) LinkPayload(path string, r *versions.Record) (linked bool, err
 	if !isPlain {
 		return false, nil
 	}
-	if err := f.linkOnce(file.Name(), path); err != nil {
+	if err := s.linkOnce(file.Name(), path); err != nil {
 		if durable.CanLink {
-			f.log.Info("payload is copied, because it cannot be linked", "artifact", r.Name, "version", r.Version, "reason", err.Error())
+			s.log.Info("payload is copied, because it cannot be linked", "artifact", r.Name, "version", r.Version, "reason", err.Error())
 		}
-		f.freeSpace(r.Length) // diskSpaceFor has counted no copy
+		s.freeSpace(r.Length) // diskSpaceFor has counted no copy
 		return false, nil
 	}
 	if r.Coding == nil {
-		if err := f.cfg.Payloads.ShareFrom(r.InfoHash, path); err != nil {
-			f.log.Warn("payload is copied, because it cannot be shared from its installed file", telemetry.KeyError, err)
+		if err := s.swarm.ShareFrom(r.InfoHash, path); err != nil {
+			s.log.Warn("payload is copied, because it cannot be shared from its installed file", telemetry.KeyError, err)
 			return false, os.Remove(path)
 		}
 	}
@@ -51,43 +51,43 @@ func (f *Fetcher) LinkPayload(path string, r *versions.Record) (linked bool, err
 
 // linkOnce makes path a hard link to a downloaded file, or returns why it has not. It refuses a file that is installed
 // already: if two versions were one file, an edit of the current one would also change the one that a rollback needs.
-func (f *Fetcher) linkOnce(downloaded, path string) error {
-	f.keeping.Lock()
-	defer f.keeping.Unlock()
+func (s *payloadStore) linkOnce(downloaded, path string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	return durable.LinkAsNew(downloaded, path)
 }
 
-// ShareInstalled deletes the downloaded payloads that are second copies of installed files, and shares those files instead.
+// removeSecondCopies deletes the downloaded payloads that are second copies of installed files, and shares those files instead.
 // An install that has not linked its payload leaves such a copy.
-func (f *Fetcher) ShareInstalled(ctx context.Context) {
-	installed, err := f.cfg.Versions.Installed()
+func (s *payloadStore) removeSecondCopies(ctx context.Context) {
+	installed, err := s.versions.Installed()
 	if err != nil {
-		f.log.Warn("removing second copies of payloads failed", telemetry.KeyError, err)
+		s.log.Warn("removing second copies of payloads failed", telemetry.KeyError, err)
 	}
 	for _, in := range installed {
-		r, err := f.cfg.Versions.Current(in.Name)
+		r, err := s.versions.Current(in.Name)
 		if err != nil || r == nil {
 			continue
 		}
-		second := f.findSecondCopy(r)
+		second := s.findSecondCopy(r)
 		if second == "" {
 			continue
 		}
-		log := f.log.With("artifact", r.Name, "version", r.Version)
-		if err := f.shareInstalled(ctx, r, second); err == nil {
+		log := s.log.With("artifact", r.Name, "version", r.Version)
+		if err := s.shareInstalled(ctx, r, second); err == nil {
 			log.Info("second copy of a payload removed", "bytes", r.Length)
-		} else if logged, _ := f.keptCopies.Swap(r.InfoHash, err.Error()); logged != err.Error() && ctx.Err() == nil {
+		} else if logged, _ := s.keptCopies.Swap(r.InfoHash, err.Error()); logged != err.Error() && ctx.Err() == nil {
 			log.Info("second copy of a payload is kept", "reason", err.Error())
 		}
 	}
 }
 
 // findSecondCopy returns the path of the swarm's own file with the bytes of a version's installed file, or "" if there is none.
-func (f *Fetcher) findSecondCopy(r *versions.Record) string {
+func (s *payloadStore) findSecondCopy(r *versions.Record) string {
 	if r.InfoHash == "" || !isStoredOnce(r) {
 		return ""
 	}
-	src, err := f.payloads.open(r)
+	src, err := s.open(r)
 	if err != nil {
 		return ""
 	}
@@ -100,8 +100,8 @@ func (f *Fetcher) findSecondCopy(r *versions.Record) string {
 
 // shareInstalled verifies the installed file of a version, and makes the swarm share that file instead of the file second.
 // The checks that cost nothing come before the hash.
-func (f *Fetcher) shareInstalled(ctx context.Context, r *versions.Record, second string) error {
-	path := f.cfg.Versions.Files(r, r.FileName)
+func (s *payloadStore) shareInstalled(ctx context.Context, r *versions.Record, second string) error {
+	path := s.versions.Files(r, r.FileName)
 	file, err := os.Open(path)
 	if err != nil {
 		return err
@@ -118,10 +118,10 @@ func (f *Fetcher) shareInstalled(ctx context.Context, r *versions.Record, second
 		return err
 	}
 	defer context.AfterFunc(ctx, func() { _ = file.Close() })() // hashing a large file must not delay the agent's exit
-	if err := f.edited.verify(file, r.SHA256); err != nil {
+	if err := s.edited.verify(file, r.SHA256); err != nil {
 		return errors.Join(context.Cause(ctx), err)
 	}
-	return f.cfg.Payloads.ShareFrom(r.InfoHash, path)
+	return s.swarm.ShareFrom(r.InfoHash, path)
 }
 
 // tryLink returns an error unless probe can be a hard link to the file at path. It removes that link again.

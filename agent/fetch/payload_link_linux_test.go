@@ -33,8 +33,8 @@ func (d *oneDownload) ShareFrom(_, path string) error {
 func TestEditedFileIsHashedAndLoggedOnce(t *testing.T) {
 	f, download := offlineFetcher(t), &oneDownload{path: filepath.Join(t.TempDir(), "data")}
 	var log bytes.Buffer
-	f.log = hclog.New(&hclog.LoggerOptions{Output: &log})
-	f.cfg.Payloads, f.payloads.swarm = download, download
+	f.payloads.log = hclog.New(&hclog.LoggerOptions{Output: &log})
+	f.payloads.swarm = download
 	require.NoError(t, os.WriteFile(download.path, []byte("signed"), 0o600))
 	r := &versions.Record{Name: "app", Version: "1", FileName: "app", Length: 6, SHA256: deltaproto.SumOf([]byte("signed")), InfoHash: "info"}
 	require.NoError(t, f.cfg.Versions.Put(r, func(dir string) error { return os.WriteFile(filepath.Join(dir, "app"), []byte("signed"), 0o600) }))

@@ -80,8 +80,8 @@ func TestRebuildOfAPayloadContinues(t *testing.T) {
 	require.Contains(t, needs.Programs, "xz")
 
 	f := offlineFetcher(t)
-	f.cfg.Memory = func() (int64, bool) { return 0, false }
-	pieces, result := filepath.Join(f.interrupted.dir, how.SHA256), f.payloads.path(how.SHA256)
+	f.rebuilds.memory = func() (int64, bool) { return 0, false }
+	pieces, result := filepath.Join(f.rebuilds.interrupted.dir, how.SHA256), f.payloads.path(how.SHA256)
 	compressions := countCompressions(t)
 	require.NoError(t, f.rebuildPayload(stoppedLate{t.Context(), result}, bytes.NewReader(base), bytes.NewReader(patch), how, needs))
 	require.NoError(t, os.Remove(result))
@@ -97,12 +97,12 @@ func TestRebuildOfAPayloadContinues(t *testing.T) {
 func TestAbandonedRebuildLeavesThePiecesOfARunningOne(t *testing.T) {
 	f, c := offlineFetcher(t), api.Content{SHA256: strings.Repeat("a", 64)}
 	var pieces string
-	require.NoError(t, f.rebuildExclusively(t.Context(), rebuild.Needs{}, func() error {
-		pieces = f.interrupted.begin(c)
-		f.abandonRebuild(c)
+	require.NoError(t, f.rebuilds.rebuildExclusively(t.Context(), rebuild.Needs{}, func() error {
+		pieces = f.rebuilds.interrupted.begin(c)
+		f.rebuilds.abandonRebuild(c)
 		return nil
 	}))
 	require.DirExists(t, pieces)
-	f.abandonRebuild(c)
+	f.rebuilds.abandonRebuild(c)
 	require.NoDirExists(t, pieces)
 }

@@ -12,9 +12,14 @@ import (
 // protectFromCleanup records in the journal that the command needs the payloads with these hashes, so that no other command's clean-up
 // removes them.
 func (p *payload) protectFromCleanup(hashes ...string) error {
-	p.keeping.Lock()
-	defer p.keeping.Unlock()
-	return p.cfg.Journal.KeepDownload(&p.job.cmd, hashes...)
+	return p.payloads.keep(&p.job.cmd, hashes...)
+}
+
+// keep records in the journal that a command needs the payloads with these hashes.
+func (s *payloadStore) keep(cmd *api.Command, hashes ...string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.journal.KeepDownload(cmd, hashes...)
 }
 
 // makeRoom frees disk space for the download and install of target. more is a number of additional bytes to free. Only payloads
@@ -23,36 +28,36 @@ func (p *payload) makeRoom(target trust.Target, more int64) error {
 	if err := p.protectFromCleanup(target.Custom.InfoHash); err != nil {
 		return err
 	}
-	p.freeSpace(diskSpaceFor(target) + more)
+	p.payloads.freeSpace(diskSpaceFor(target) + more)
 	return nil
 }
 
 // freeSpace removes payloads that no command needs, until the disk has this many bytes free.
-func (f *Fetcher) freeSpace(bytes int64) {
-	f.keeping.Lock()
-	defer f.keeping.Unlock()
-	needed, _, err := f.cfg.Journal.Downloads()
+func (s *payloadStore) freeSpace(bytes int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	needed, _, err := s.journal.Downloads()
 	if err == nil {
-		err = f.cfg.Payloads.MakeRoom(bytes, needed...)
+		err = s.swarm.MakeRoom(bytes, needed...)
 	}
 	if err != nil {
-		f.log.Warn("removing payloads of other versions failed", telemetry.KeyError, err)
+		s.log.Warn("removing payloads of other versions failed", telemetry.KeyError, err)
 	}
 }
 
-// PrunePayloads removes the payloads that are not installed, that no command needs, and that are not kept
+// prune removes the payloads that are not installed, that no command needs, and that are not kept
 // for a retry.
-func (f *Fetcher) PrunePayloads() {
-	f.keeping.Lock()
-	defer f.keeping.Unlock()
-	needed, spare, err := f.cfg.Journal.Downloads() // read first: a command installs its payload before it releases the download
-	installed, errInstalled := f.cfg.Versions.Payloads()
+func (s *payloadStore) prune() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	needed, spare, err := s.journal.Downloads() // read first: a command installs its payload before it releases the download
+	installed, errInstalled := s.versions.Payloads()
 	err = errors.Join(err, errInstalled)
 	if err == nil {
-		err = errors.Join(f.cfg.Payloads.Retain(slices.Concat(installed, needed, spare)), f.payloads.removeUnneeded(needed))
+		err = errors.Join(s.swarm.Retain(slices.Concat(installed, needed, spare)), s.removeUnneeded(needed))
 	}
 	if err != nil {
-		f.log.Warn("removing old payloads failed", telemetry.KeyError, err)
+		s.log.Warn("removing old payloads failed", telemetry.KeyError, err)
 	}
 }
 

@@ -43,7 +43,7 @@ func (p *payload) fromSwarm(ctx context.Context, target trust.Target) error {
 		Name:     hash,
 		Missing:  func() int64 { return max(0, p.missingBytes(target)) },
 		InSite:   func(ctx context.Context) bool { return p.cfg.Payloads.InSite(ctx, hash) },
-		Imported: func(ctx context.Context) bool { return p.isOnStick(ctx, fileOf(p.Target)) },
+		Imported: func(ctx context.Context) bool { return p.sticks.isOnStick(ctx, fileOf(p.Target)) },
 	}
 	p.job.locked(func() {
 		cost.Priority = p.job.terms.Priority
@@ -51,7 +51,7 @@ func (p *payload) fromSwarm(ctx context.Context, target trust.Target) error {
 	})
 	defer p.job.locked(func() { p.job.inSwarm = false })
 	if held := p.cfg.Link.Afford(cost); held != nil && cost.Priority == link.Urgent && !cost.InSite(ctx) {
-		_ = p.postpone(p.job, meter.Payloads, held) // an urgent job only records that it exceeds the cap
+		_ = p.jobs.postpone(p.job, meter.Payloads, held) // an urgent job only records that it exceeds the cap
 	}
 	return p.withinDataCap(ctx, p.job, meter.Payloads, cost, func(ctx context.Context) error {
 		if target.Path == p.Target.Path && p.copyFromDistantNode(ctx) {
@@ -65,7 +65,7 @@ func (p *payload) fromSwarm(ctx context.Context, target trust.Target) error {
 func (p *payload) downloadWithRetries(ctx context.Context, target trust.Target) error {
 	length, sum := target.Content()
 	if c := target.Custom.Coding; c == nil || c.Method != api.CodingDelta {
-		p.roles.Store(sum, role("")) // tells the neighbours that the whole payload is on its way
+		p.elections.roles.Store(sum, role("")) // tells the neighbours that the whole payload is on its way
 	}
 	if err := p.makeRoom(target, 0); err != nil {
 		return err

@@ -48,12 +48,12 @@ func (j *Job) Pin(earlier map[string]int64, set *api.PatchSet, packages []Needed
 	}
 	for _, index := range set.Indexes {
 		for _, c := range append([]api.Content{index.Content}, index.Lists...) {
-			if j.fetcher.Has(c) {
+			if j.fetcher.cache.has(c) {
 				files[c.SHA256] = c.Size
 			}
 		}
 	}
-	j.fetcher.pins.set(j.cmd.ID, files)
+	j.fetcher.cache.pins.set(j.cmd.ID, files)
 	return files
 }
 
@@ -82,4 +82,4 @@ func (p *pins) size() (sum int64) {
 }
 
 // capacity returns how many bytes the cache may use: pinned files do not count against the quota.
-func (f *Fetcher) capacity() int64 { return f.Quota() + f.pins.size() }
+func (ca *cache) capacity() int64 { return ca.quota() + ca.pins.size() }

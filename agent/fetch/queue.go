@@ -142,21 +142,21 @@ func offerRequest(c api.Content) int64 {
 
 // requestLimiter returns a function that waits until a request may be sent to a node. Requests take turns because each additional
 // connection would cost a TLS handshake.
-func (f *Fetcher) requestLimiter(purpose meter.Purpose, length int64) contentstore.Limiter {
+func (r *reachability) requestLimiter(purpose meter.Purpose, length int64) contentstore.Limiter {
 	return func(ctx context.Context) (func(), error) {
-		done, err := f.requests.wait(ctx, length, f.priorityFunc(purpose), func() bool { return false })
-		if err == nil && f.allNodesSilent() { // an earlier request has found the nodes silent
+		done, err := r.requests.wait(ctx, length, r.jobs.priorityFunc(purpose), func() bool { return false })
+		if err == nil && r.allNodesSilent() { // an earlier request has found the nodes silent
 			done()
-			return nil, f.errNoNode()
+			return nil, r.errNoNode()
 		}
 		return done, err
 	}
 }
 
 // priorityFunc returns a function that gives the current priority of packages or images in a queue.
-func (f *Fetcher) priorityFunc(purpose meter.Purpose) func() link.Priority {
+func (js *jobs) priorityFunc(purpose meter.Purpose) func() link.Priority {
 	return func() link.Priority {
-		p, _ := f.highestPriority(purpose)
+		p, _ := js.highestPriority(purpose)
 		return p
 	}
 }

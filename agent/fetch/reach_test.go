@@ -15,7 +15,7 @@ import (
 func TestLostLinkReachesOtherProcessesWithItsReason(t *testing.T) {
 	f := offlineFetcher(t)
 	for _, err := range []error{
-		f.nodeClient("node.invalid:7420").Do(t.Context(), http.MethodGet, "/", nil, nil), // the machine has no network
+		f.reach.nodeClient("node.invalid:7420").Do(t.Context(), http.MethodGet, "/", nil, nil), // the machine has no network
 		asNoLink(contentstore.ErrStalled),
 	} {
 		w := httptest.NewRecorder()

@@ -15,11 +15,11 @@ import (
 
 func TestNewCountsAreReportedAfterARest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, sent := &Fetcher{log: hclog.NewNullLogger()}, make(chan api.MirrorUsage, 10)
-		go f.reportUsage(t.Context(), func(_ context.Context, u api.MirrorUsage) error { sent <- u; return nil })
+		us, sent := &usage{jobs: &jobs{}, log: hclog.NewNullLogger()}, make(chan api.MirrorUsage, 10)
+		go us.reportUsage(t.Context(), func(_ context.Context, u api.MirrorUsage) error { sent <- u; return nil })
 		time.Sleep(time.Hour)
 		for range 3 {
-			f.recordUsage(meter.Packages, api.MirrorUsage{Saved: 1})
+			us.recordUsage(meter.Packages, api.MirrorUsage{Saved: 1})
 			time.Sleep(time.Second)
 		}
 		time.Sleep(reportInterval)

@@ -34,13 +34,13 @@ func (f *Fetcher) fromRepository(w http.ResponseWriter, r *http.Request, d *down
 	var received atomic.Int64
 	cost := link.Download{
 		Name:     f.cfg.ID + " " + file.URL, // the site pays for each machine
-		Priority: f.priority(meter.Packages), Missing: func() int64 { return max(0, file.Size-received.Load()) },
+		Priority: f.jobs.priority(meter.Packages), Missing: func() int64 { return max(0, file.Size-received.Load()) },
 	}
 	err = f.withinDataCap(f.cfg.Meter.WithPurpose(r.Context(), meter.Packages), nil, meter.Packages, cost, func(ctx context.Context) error {
 		body := outbound.NewReader(ctx, 0, file.Size, func(ctx context.Context, at int64) (*http.Response, error) {
 			for {
 				resp, err := f.openInRepository(ctx, from, file.URL, at)
-				if _, unreached := errors.AsType[*url.Error](err); !unreached || !f.waitIfLinkLost(ctx, d) {
+				if _, unreached := errors.AsType[*url.Error](err); !unreached || !f.reach.waitIfLinkLost(ctx, d) {
 					return resp, err
 				}
 			}
@@ -62,7 +62,7 @@ func (f *Fetcher) fromRepository(w http.ResponseWriter, r *http.Request, d *down
 		return
 	}
 	f.cfg.Meter.Got(file.Size)
-	f.countUpstream(meter.Packages, file.Size)
+	f.usage.countUpstream(meter.Packages, file.Size)
 }
 
 // openInRepository requests a file from a repository, starting at the byte offset at. It sends the repository's credentials.

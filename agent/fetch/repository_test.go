@@ -49,7 +49,8 @@ func TestFileOfARepositoryIsBilledAndNeedsRoom(t *testing.T) {
 	})
 	dataCap.Answered(dataCap.Report(), &api.Allowance{Limit: 1e6, Left: 3 * size / 2, Share: 3 * size / 2})
 	dataCap.Unanswered()
-	f := &Fetcher{cfg: Config{Meter: counts, Link: dataCap}, log: log}
+	f := offlineFetcher(t)
+	f.cfg.Meter, f.cfg.Link = counts, dataCap
 	job := f.Begin(api.Command{}, api.Transfer{}, log)
 	job.SetTerms(Terms{Priority: link.Normal, Packages: true, CountsBytes: true})
 	f.origins = &http.Client{Transport: swarm.New(swarm.Config{Meter: counts, Nodes: &nodes.Client{}, Limits: swarm.NewLimits(swarm.LimitsConfig{Logger: log})}).OriginTransport()}

@@ -47,10 +47,10 @@ func CommandSocket(dataDir string) string {
 
 // Run serves package managers on the local sockets until ctx ends.
 func (f *Fetcher) Run(ctx context.Context) error {
-	go f.store.Run(ctx)
-	go f.maintainImports(ctx)
-	go f.expireInterrupted(ctx)
-	go f.reportUsage(ctx, f.sendUsage)
+	go f.cache.store.Run(ctx)
+	go f.sticks.maintainImports(ctx)
+	go f.rebuilds.expireInterrupted(ctx)
+	go f.usage.reportUsage(ctx, f.sendUsage)
 	var servers sync.WaitGroup
 	servers.Go(func() { f.serve(ctx, f.forCommands, f.routes(true)) })
 	servers.Go(func() { f.serve(ctx, f.listen(ctx, Socket(f.cfg.DataDir)), f.routes(false)) })
@@ -72,22 +72,22 @@ func localDownload(forCommand bool, file File) *download {
 func (f *Fetcher) routes(forCommand bool) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST "+contentstore.PathContents, func(w http.ResponseWriter, r *http.Request) { f.requestContent(w, r, forCommand) })
-	mux.HandleFunc("GET "+contentstore.PathContents+"/{sha256}", f.sendContent)
-	mux.HandleFunc("PUT "+contentstore.PathContents+"/{sha256}", f.storeUpload)
-	mux.HandleFunc("POST "+local.PathLinkIn, jsonHandler(f.addHardLink))
-	mux.HandleFunc("POST "+local.PathLinkOut, jsonHandler(f.createHardLink))
+	mux.HandleFunc("GET "+contentstore.PathContents+"/{sha256}", f.cache.sendContent)
+	mux.HandleFunc("PUT "+contentstore.PathContents+"/{sha256}", f.cache.storeUpload)
+	mux.HandleFunc("POST "+local.PathLinkIn, jsonHandler(f.cache.addHardLink))
+	mux.HandleFunc("POST "+local.PathLinkOut, jsonHandler(f.cache.createHardLink))
 	mux.HandleFunc("POST "+local.PathOrigin, jsonHandler(retryAfterOutages(f, forCommand, f.currentIndex)))
 	mux.HandleFunc("POST "+deltaproto.PathIndex, jsonHandler(retryAfterOutages(f, forCommand, f.indexPatch)))
 	mux.HandleFunc("GET "+local.PathLimit, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, f.cfg.Limits.Download(), nil) })
 	mux.HandleFunc("GET "+local.PathDeltas, func(w http.ResponseWriter, _ *http.Request) {
-		writeJSON(w, f.checkDeltaPaysOff(1<<20, deltaproto.ExpectedSaving(1<<20), true) == nil, nil)
+		writeJSON(w, f.rebuilds.checkDeltaPaysOff(1<<20, deltaproto.ExpectedSaving(1<<20), true) == nil, nil)
 	})
 	mux.HandleFunc("POST "+local.PathLimit, f.limitRate)
 	mux.HandleFunc("POST "+local.PathRepository, func(w http.ResponseWriter, r *http.Request) {
 		f.fromRepository(w, r, localDownload(forCommand, File{}))
 	})
 	mux.HandleFunc("POST "+local.PathFetched, jsonHandler(f.countDirectDownload))
-	f.addLocalImportRoutes(mux)
+	f.sticks.addLocalImportRoutes(mux)
 	return mux
 }
 
@@ -141,7 +141,7 @@ func (f *Fetcher) requestContent(w http.ResponseWriter, r *http.Request, forComm
 	file.Origin = f.webOrigin(c)
 	state, err := f.startOrJoin(ctx, localDownload(forCommand, file), file)
 	if err != nil && r.Context().Err() == nil && c.List == nil && !errors.Is(err, contentstore.ErrHeld) {
-		f.recordUsage(meter.Packages, api.MirrorUsage{Refused: 1})
+		f.usage.recordUsage(meter.Packages, api.MirrorUsage{Refused: 1})
 	}
 	writeJSON(w, state, err)
 }
@@ -162,10 +162,10 @@ func (f *Fetcher) limitRate(w http.ResponseWriter, r *http.Request) {
 
 // sendContent sends a cached file to a package manager or a neighbour. It verifies the file while it reads, and breaks the
 // connection before the end if the file is damaged.
-func (f *Fetcher) sendContent(w http.ResponseWriter, r *http.Request) {
+func (ca *cache) sendContent(w http.ResponseWriter, r *http.Request) {
 	sum := r.PathValue("sha256")
-	item, _ := f.store.Get(sum)
-	content, err := f.store.Read(sum)
+	item, _ := ca.store.Get(sum)
+	content, err := ca.store.Read(sum)
 	if err != nil {
 		writeJSON(w, nil, api.Errorf(api.CodeNotFound, "content %.64q is not here: %v", sum, err))
 		return

@@ -47,26 +47,37 @@ const (
 )
 
 // recordNoDelta logs and counts why a file is downloaded whole instead of as a delta.
-func (f *Fetcher) recordNoDelta(ctx context.Context, c api.Content, why error) {
-	telemetry.For(ctx, f.log).Info(telemetry.MessageWholeFile, "name", contentstore.ItemOf(c).Name, telemetry.KeyError, why)
-	f.cfg.Meter.CameWhole(NoDelta(why))
-	f.recordUsage(meter.OfContent(c.Restricted()), api.MirrorUsage{NoDelta: NoDelta(why)})
+func (us *usage) recordNoDelta(ctx context.Context, c api.Content, why error) {
+	telemetry.For(ctx, us.log).Info(telemetry.MessageWholeFile, "name", contentstore.ItemOf(c).Name, telemetry.KeyError, why)
+	us.meter.CameWhole(NoDelta(why))
+	us.recordUsage(meter.OfContent(c.Restricted()), api.MirrorUsage{NoDelta: NoDelta(why)})
+}
+
+// elections chooses with the neighbours which machine gets a file for the whole site, and copies the file from that machine.
+// It is safe for concurrent use. Only roles changes, and needs no lock.
+type elections struct {
+	id         string // of this agent
+	neighbours *neighbours
+	reach      *reachability
+	jobs       *jobs
+
+	roles sync.Map // the role of this machine for each file that it is getting, by SHA-256
 }
 
 // electRebuilder agrees with the neighbours on which machine rebuilds a file from a delta. able says whether this machine could
 // rebuild the file. If a neighbour is elected, the function waits for that neighbour and passes its copy to take, which must
 // verify the copy. The returned survey has roleLends only if take has succeeded.
 //
-// If the survey names no holder, f.roles tells the neighbours what this machine does next: roleRebuilds if able is true, and
-// otherwise possibly roleAsks (it fetches the whole file). The caller must delete that entry from f.roles.
-func (f *Fetcher) electRebuilder(ctx context.Context, d *download, c api.Content, able bool, take func(io.Reader) error) survey {
-	return f.runElection(ctx, d, f.survey, c, able, take)
+// If the survey names no holder, e.roles tells the neighbours what this machine does next: roleRebuilds if able is true, and
+// otherwise possibly roleAsks (it fetches the whole file). The caller must delete that entry from e.roles.
+func (e *elections) electRebuilder(ctx context.Context, d *download, c api.Content, able bool, take func(io.Reader) error) survey {
+	return e.runElection(ctx, d, e.neighbours.survey, c, able, take)
 }
 
 // runElection agrees with the neighbours on which machine gets a file for the whole site. able says whether this machine is a
 // candidate. The function keeps querying the neighbours with ask. It stops when this machine is elected, when take has received a
 // neighbour's copy, or when no neighbour is going to have a copy.
-func (f *Fetcher) runElection(ctx context.Context, d *download, ask func(context.Context, api.Content, []string) survey, c api.Content, able bool, take func(io.Reader) error) (s survey) {
+func (e *elections) runElection(ctx context.Context, d *download, ask func(context.Context, api.Content, []string) survey, c api.Content, able bool, take func(io.Reader) error) (s survey) {
 	var skip []string
 	offers := able
 	offersEnd := time.Now().Add(offerTime)
@@ -76,9 +87,9 @@ func (f *Fetcher) runElection(ctx context.Context, d *download, ask func(context
 	mustAsk := !able && c.Size > api.SmallContent // a small file is fetched by the machine that its hash selects
 	for asks := mustAsk; ctx.Err() == nil; asks = mustAsk && len(s.offering) == 0 {
 		if offers {
-			f.roles.Store(c.SHA256, roleOffers)
+			e.roles.Store(c.SHA256, roleOffers)
 		} else if asks {
-			f.roles.Store(c.SHA256, roleAsks)
+			e.roles.Store(c.SHA256, roleAsks)
 		}
 		s = ask(ctx, c, skip)
 		unopposed := len(s.offering) == 0 && (!able || !s.asking)
@@ -87,12 +98,12 @@ func (f *Fetcher) runElection(ctx context.Context, d *download, ask func(context
 			return s
 		}
 		if settled && offers {
-			f.roles.Store(c.SHA256, roleRebuilds)
+			e.roles.Store(c.SHA256, roleRebuilds)
 			return s
 		}
-		offers = able && s.holder == "" && (settled || plan.Keeper(c.SHA256, append(s.offering, f.cfg.ID)) == f.cfg.ID)
+		offers = able && s.holder == "" && (settled || plan.Keeper(c.SHA256, append(s.offering, e.id)) == e.id)
 		if !offers {
-			f.roles.Delete(c.SHA256)
+			e.roles.Delete(c.SHA256)
 		}
 		switch {
 		case s.holder != "" && s.role == "":
@@ -100,15 +111,15 @@ func (f *Fetcher) runElection(ctx context.Context, d *download, ask func(context
 		case s.holder == "":
 			backoff.Sleep(ctx, offerPause)
 		case s.role == roleRebuilds && time.Now().Before(waitEnds):
-			waitEnds = f.awaitRebuild(ctx, d, s.addrs[s.holder], c, waitEnds)
+			waitEnds = e.awaitRebuild(ctx, d, s.addrs[s.holder], c, waitEnds)
 			offersEnd = time.Now().Add(offerTime)
-		case s.role == roleLends && f.copyFrom(ctx, d, s, c, copyEnds(), take) == nil:
+		case s.role == roleLends && e.copyFrom(ctx, d, s, c, copyEnds(), take) == nil:
 			return s
 		default:
 			skip = append(skip, s.holder)
 		}
 	}
-	f.roles.Delete(c.SHA256)
+	e.roles.Delete(c.SHA256)
 	return survey{}
 }
 
@@ -117,13 +128,13 @@ const leastAdvance = 1 << 20
 
 // awaitRebuild waits until a neighbour has stopped rebuilding a file, or until a deadline. It extends the deadline while the
 // neighbour's download advances or the link is lost, and returns the last deadline.
-func (f *Fetcher) awaitRebuild(ctx context.Context, d *download, addr string, c api.Content, until time.Time) time.Time {
+func (e *elections) awaitRebuild(ctx context.Context, d *download, addr string, c api.Content, until time.Time) time.Time {
 	var credited int64
 	heard := time.Now()
 	for began := time.Now(); ctx.Err() == nil; {
 		backoff.Sleep(ctx, min(offerPause+time.Since(began)/10, rebuildPause))
-		h, err := f.askAboutFile(ctx, addr, c)
-		if err != nil && f.isSkipped(addr) && time.Since(heard) < rebuildSilence {
+		h, err := e.neighbours.askAboutFile(ctx, addr, c)
+		if err != nil && e.neighbours.isSkipped(addr) && time.Since(heard) < rebuildSilence {
 			continue
 		}
 		if err != nil || h.Role != roleRebuilds {
@@ -134,7 +145,7 @@ func (f *Fetcher) awaitRebuild(ctx context.Context, d *download, addr string, c 
 			continue
 		}
 		done := min(h.Done, c.Size)
-		if (done < credited+leastAdvance || !f.mayWaitForLink(d)) && !f.waitIfLinkLost(ctx, d) {
+		if (done < credited+leastAdvance || !e.jobs.mayWaitForLink(d)) && !e.reach.waitIfLinkLost(ctx, d) {
 			break
 		}
 		credited = max(credited, done)
@@ -144,27 +155,27 @@ func (f *Fetcher) awaitRebuild(ctx context.Context, d *download, addr string, c 
 }
 
 // copyFrom downloads a file from the neighbour that a survey has found, and passes it to take. It gives up at a deadline.
-func (f *Fetcher) copyFrom(ctx context.Context, d *download, s survey, c api.Content, until time.Time, take func(io.Reader) error) error {
+func (e *elections) copyFrom(ctx context.Context, d *download, s survey, c api.Content, until time.Time, take func(io.Reader) error) error {
 	ctx, end := context.WithDeadline(ctx, until)
 	defer end()
 	path := contentstore.PathContents + "/" + c.SHA256
 	if c.Restricted() {
 		// Only a node can supply the info hash for the proof of access. Without a proof, the neighbour sends only public layers.
-		if infoHash, err := f.infoHashOf(ctx, d, c); err == nil {
+		if infoHash, err := e.infoHashOf(ctx, d, c); err == nil {
 			path += "?" + url.Values{paramProof: {infoHashProof(s.holder, infoHash)}}.Encode()
 		}
 	}
-	return f.receiveFrom(ctx, s.addrs[s.holder], path, c.Size, take)
+	return e.neighbours.receiveFrom(ctx, s.addrs[s.holder], path, c.Size, take)
 }
 
 // receiveFrom requests a file from a neighbour, and passes the response to take. It gives up if nothing arrives for
 // lendPatience.
-func (f *Fetcher) receiveFrom(ctx context.Context, addr, path string, size int64, take func(io.Reader) error) error {
+func (n *neighbours) receiveFrom(ctx context.Context, addr, path string, size int64, take func(io.Reader) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watch := time.AfterFunc(lendPatience, func() { cancel(contentstore.ErrStalled) })
 	defer watch.Stop()
-	return f.neighbourClient(addr).Download(ctx, path, func(body io.Reader, _ int64) error {
+	return n.neighbourClient(addr).Download(ctx, path, func(body io.Reader, _ int64) error {
 		return take(io.TeeReader(io.LimitReader(body, size+1), timeoutResetter{watch}))
 	})
 }
@@ -182,10 +193,10 @@ func (r timeoutResetter) Write(b []byte) (int, error) {
 }
 
 // infoHashOf asks a node for the info hash of an image layer. Nodes reveal the hash only to machines that may have the layer.
-func (f *Fetcher) infoHashOf(ctx context.Context, d *download, c api.Content) (string, error) {
+func (e *elections) infoHashOf(ctx context.Context, d *download, c api.Content) (string, error) {
 	var state api.ContentState
-	err := f.retryOverLink(ctx, d, func(ctx context.Context) (err error) {
-		state, err = f.awaitFileAtNode(ctx, d, contentstore.Request{Content: c, StateOnly: true})
+	err := e.reach.retryOverLink(ctx, d, func(ctx context.Context) (err error) {
+		state, err = e.reach.awaitFileAtNode(ctx, d, contentstore.Request{Content: c, StateOnly: true})
 		return err
 	})
 	return state.InfoHash, err

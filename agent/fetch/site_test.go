@@ -44,10 +44,10 @@ func TestWaitForANeighbourThatRebuilds(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				began := time.Now()
 				neighbour := rebuilder{began.Add(c.silence), began.Add(rebuild)}
-				f := &Fetcher{neighbours: &http.Client{Transport: neighbour}, silent: map[string]time.Time{}}
-				f.awaitRebuild(t.Context(), &download{}, addr, api.Content{}, began.Add(siteTime))
+				e := &elections{neighbours: &neighbours{http: &http.Client{Transport: neighbour}}}
+				e.awaitRebuild(t.Context(), &download{}, addr, api.Content{}, began.Add(siteTime))
 				require.WithinDuration(t, began.Add(c.waits), time.Now(), neighbourWait)
-				require.Equal(t, c.skipped, f.isSkipped(addr))
+				require.Equal(t, c.skipped, e.neighbours.isSkipped(addr))
 			})
 		})
 	}

@@ -81,17 +81,17 @@ func fromFirstSource(ctx context.Context, file wantedFile) (Source, error) {
 func (f *Fetcher) get(ctx context.Context, sha256 string, file wantedFile) (Source, error) {
 	for {
 		attempt, stop := context.WithCancelCause(ctx)
-		before := f.importers.count.Load()
+		before := f.sticks.imports.Load()
 		go func() {
-			for range backoff.Rounds(attempt, time.Second, &f.importers.news) {
-				if f.importers.count.Load() != before && file.stickHelps(attempt) {
+			for range backoff.Rounds(attempt, time.Second, &f.sticks.news) {
+				if f.sticks.imports.Load() != before && file.stickHelps(attempt) {
 					stop(errImported)
 				}
 			}
 		}()
 		from, err := fromFirstSource(attempt, file)
 		stop(nil)
-		f.roles.Delete(sha256) // the neighbours must no longer count on this machine
+		f.elections.roles.Delete(sha256) // the neighbours must no longer count on this machine
 		if err == nil || !errors.Is(context.Cause(attempt), errImported) {
 			return from, err
 		}

@@ -12,8 +12,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sync/errgroup"
 
+	"redflag/agent/fetch/imported"
+	"redflag/agent/fetch/link"
 	"redflag/agent/fetch/local"
 	"redflag/api"
 	"redflag/internal/base/backoff"
@@ -29,17 +32,43 @@ import (
 // importersLife is how long a machine trusts what its neighbours have said about their imports.
 const importersLife = time.Minute
 
+// sticks has the files that this machine has imported from USB sticks, and finds those that its neighbours have imported. It is
+// safe for concurrent use. importers, failed, own and site each have a lock. The lock of site is held while the neighbours are
+// asked, and is taken before those of own and importers.
+type sticks struct {
+	id         string // of this agent
+	imported   imported.Store
+	neighbours *neighbours
+	cache      *cache
+	jobs       *jobs
+	link       *link.Link // may be nil
+	log        hclog.Logger
+
+	importers importers
+	failed    skipList   // the copies that have failed, by address and SHA-256; this machine's address is ""
+	own, site knownBases // among the files of this machine, and of the whole site
+
+	imports    atomic.Int64   // counts the imports in the site, also those of this machine
+	news       backoff.Signal // reports each of them to the downloads
+	newImports chan struct{}  // reports them to the reader of Fetcher.NewImports
+}
+
+// openSticks opens the imported files in the agent's data directory, and removes those that a crash has left unfinished.
+func openSticks(cfg Config, neighbours *neighbours, cache *cache, jobs *jobs, log hclog.Logger) *sticks {
+	s := &sticks{
+		id: cfg.ID, imported: imported.In(cfg.DataDir), neighbours: neighbours, cache: cache, jobs: jobs, link: cfg.Link, log: log,
+		importers: importers{ids: map[string]bool{}}, newImports: make(chan struct{}, 1),
+	}
+	_ = s.imported.RemovePartial() // after an error, the partial files expire later
+	return s
+}
+
 // importers are the neighbours that have imported files.
 type importers struct {
-	mu     sync.Mutex
+	mu     sync.Mutex // guards the fields below
 	ids    map[string]bool
 	asked  time.Time
 	asking chan struct{} // closed when the last question has its answers
-
-	news  backoff.Signal // reports an import, also one of this machine
-	count atomic.Int64   // of those imports
-
-	own, site knownBases
 }
 
 // set records whether a neighbour has imported files.
@@ -61,24 +90,24 @@ func (i *importers) list() []string {
 
 // addNeighbourImportRoutes adds the routes at which neighbours get the files that this machine has imported from a USB stick. They check no
 // permission, because every machine may have those files.
-func (f *Fetcher) addNeighbourImportRoutes(mux *http.ServeMux) {
-	mux.HandleFunc("GET "+local.PathImports, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, !f.imported.Empty(), nil) })
+func (s *sticks) addNeighbourImportRoutes(mux *http.ServeMux) {
+	mux.HandleFunc("GET "+local.PathImports, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, !s.imported.Empty(), nil) })
 	mux.HandleFunc("POST "+local.PathImports, func(w http.ResponseWriter, r *http.Request) {
 		caller, err := pki.IdentityOf(*r.TLS)
 		if err == nil {
-			f.importers.set(caller.ID, true)
-			f.wakeAfterImport()
+			s.importers.set(caller.ID, true)
+			s.wakeAfterImport()
 		}
 		writeJSON(w, struct{}{}, err)
 	})
-	mux.HandleFunc("GET "+pathBases, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, f.ownBases(), nil) })
-	mux.HandleFunc("POST "+pathUses, jsonHandler(f.describeVersionUses))
+	mux.HandleFunc("GET "+pathBases, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, s.ownBases(), nil) })
+	mux.HandleFunc("POST "+pathUses, jsonHandler(s.describeVersionUses))
 	mux.HandleFunc("GET "+local.PathImports+"/{sha256}/size", func(w http.ResponseWriter, r *http.Request) {
-		writeJSON(w, f.imported.Size(r.PathValue("sha256")), nil)
+		writeJSON(w, s.imported.Size(r.PathValue("sha256")), nil)
 	})
 	mux.HandleFunc("GET "+local.PathImports+"/{sha256}", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/octet-stream")
-		if err := f.imported.Copy(w, r.PathValue("sha256")); err != nil {
+		if err := s.imported.Copy(w, r.PathValue("sha256")); err != nil {
 			panic(http.ErrAbortHandler)
 		}
 	})
@@ -86,12 +115,12 @@ func (f *Fetcher) addNeighbourImportRoutes(mux *http.ServeMux) {
 
 // wakeAfterImport wakes all downloads and waiting commands after the import of a USB stick, so that they look for their files
 // among the imported ones.
-func (f *Fetcher) wakeAfterImport() {
-	f.importers.count.Add(1)
-	f.importers.news.Notify()
-	f.cfg.Link.LookAgain()
+func (s *sticks) wakeAfterImport() {
+	s.imports.Add(1)
+	s.news.Notify()
+	s.link.LookAgain()
 	select {
-	case f.newImports <- struct{}{}:
+	case s.newImports <- struct{}{}:
 	default:
 	}
 }
@@ -99,13 +128,13 @@ func (f *Fetcher) wakeAfterImport() {
 var errImported = errors.New("a stick has brought the file")
 
 // announceImports tells all neighbours that this machine has imported files, and returns how many have answered.
-func (f *Fetcher) announceImports(ctx context.Context) int {
+func (s *sticks) announceImports(ctx context.Context) int {
 	var told atomic.Int32
 	var all errgroup.Group
 	all.SetLimit(maxNeighbours)
-	for _, addr := range f.cfg.Swarm.Neighbours(ctx) {
+	for _, addr := range s.neighbours.addrs(ctx) {
 		all.Go(func() error {
-			if f.askNeighbour(ctx, addr, http.MethodPost, local.PathImports, struct{}{}, nil) == nil {
+			if s.neighbours.askNeighbour(ctx, addr, http.MethodPost, local.PathImports, struct{}{}, nil) == nil {
 				told.Add(1)
 			}
 			return nil
@@ -117,8 +146,8 @@ func (f *Fetcher) announceImports(ctx context.Context) int {
 
 // askForImports asks the neighbours whether they have imported files from a USB stick. It asks at most once per importersLife.
 // Unless the site has a data cap, it asks no more than maxNeighbours neighbours.
-func (f *Fetcher) askForImports(ctx context.Context) {
-	i := &f.importers
+func (s *sticks) askForImports(ctx context.Context) {
+	i := &s.importers
 	i.mu.Lock()
 	if asking := i.asking; asking != nil && time.Since(i.asked) < importersLife {
 		i.mu.Unlock()
@@ -129,16 +158,16 @@ func (f *Fetcher) askForImports(ctx context.Context) {
 	i.asking = make(chan struct{})
 	defer close(i.asking)
 	i.mu.Unlock()
-	addrs := f.cfg.Swarm.Neighbours(ctx)
-	ids := plan.Ranked(f.cfg.ID, slices.Collect(maps.Keys(addrs)))
-	if !f.cfg.Link.Limited() {
+	addrs := s.neighbours.addrs(ctx)
+	ids := plan.Ranked(s.id, slices.Collect(maps.Keys(addrs)))
+	if !s.link.Limited() {
 		ids = ids[:min(len(ids), maxNeighbours)]
 	}
 	var all sync.WaitGroup
-	for _, id := range slices.DeleteFunc(ids, func(id string) bool { return f.isSkipped(addrs[id]) }) {
+	for _, id := range slices.DeleteFunc(ids, func(id string) bool { return s.neighbours.isSkipped(addrs[id]) }) {
 		all.Go(func() {
 			var has bool
-			if f.askNeighbour(ctx, addrs[id], http.MethodGet, local.PathImports, nil, &has) == nil {
+			if s.neighbours.askNeighbour(ctx, addrs[id], http.MethodGet, local.PathImports, nil, &has) == nil {
 				i.set(id, has)
 			}
 		})
@@ -147,18 +176,18 @@ func (f *Fetcher) askForImports(ctx context.Context) {
 }
 
 // neighboursWithImport returns the addresses of the neighbours that have imported the file c from a USB stick.
-func (f *Fetcher) neighboursWithImport(ctx context.Context, c api.Content) iter.Seq[string] {
+func (s *sticks) neighboursWithImport(ctx context.Context, c api.Content) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		if c.Size > api.SmallContent || f.cfg.Link.Limited() { // without a data cap, a small file is not worth asking about
-			f.askForImports(ctx)
+		if c.Size > api.SmallContent || s.link.Limited() { // without a data cap, a small file is not worth asking about
+			s.askForImports(ctx)
 		}
-		for _, id := range f.importers.list() {
+		for _, id := range s.importers.list() {
 			var size int64
-			addr := f.cfg.Swarm.Neighbours(ctx)[id]
-			if addr == "" || f.isSkipped(addr) || f.isSkipped(addr+c.SHA256) {
+			addr := s.neighbours.addrs(ctx)[id]
+			if addr == "" || s.neighbours.isSkipped(addr) || s.failed.has(addr+c.SHA256) {
 				continue
 			}
-			if f.askNeighbour(ctx, addr, http.MethodGet, local.PathImports+"/"+c.SHA256+"/size", nil, &size) == nil && size == c.Size && !yield(addr) {
+			if s.neighbours.askNeighbour(ctx, addr, http.MethodGet, local.PathImports+"/"+c.SHA256+"/size", nil, &size) == nil && size == c.Size && !yield(addr) {
 				return
 			}
 		}
@@ -166,11 +195,11 @@ func (f *Fetcher) neighboursWithImport(ctx context.Context, c api.Content) iter.
 }
 
 // isOnStick reports whether a machine of the site has imported a file from a USB stick.
-func (f *Fetcher) isOnStick(ctx context.Context, c api.Content) bool {
-	if f.imported.Size(c.SHA256) == c.Size && !f.isSkipped(c.SHA256) {
+func (s *sticks) isOnStick(ctx context.Context, c api.Content) bool {
+	if s.imported.Size(c.SHA256) == c.Size && !s.failed.has(c.SHA256) {
 		return true
 	}
-	for range f.neighboursWithImport(ctx, c) {
+	for range s.neighboursWithImport(ctx, c) {
 		return true
 	}
 	return false
@@ -179,19 +208,17 @@ func (f *Fetcher) isOnStick(ctx context.Context, c api.Content) bool {
 // copyFromStick looks for a file among those that this machine or a neighbour has imported from a USB stick. It passes the file
 // to take, which must verify the bytes, and reports whether take has succeeded. After a failure, that machine's copy is skipped
 // for a while.
-func (f *Fetcher) copyFromStick(ctx context.Context, c api.Content, take func(io.Reader) error) bool {
+func (s *sticks) copyFromStick(ctx context.Context, c api.Content, take func(io.Reader) error) bool {
 	took := func(addr string, err error) bool {
 		if err != nil && ctx.Err() == nil {
-			telemetry.For(ctx, f.log).Warn("imported file not used", "name", contentstore.ItemOf(c).Name, "sha256", c.SHA256, telemetry.KeyError, err)
-			f.mu.Lock()
-			defer f.mu.Unlock()
-			f.silent[addr+c.SHA256] = time.Now().Add(neighbourPause)
+			telemetry.For(ctx, s.log).Warn("imported file not used", "name", contentstore.ItemOf(c).Name, "sha256", c.SHA256, telemetry.KeyError, err)
+			s.failed.add(addr + c.SHA256)
 		}
 		return err == nil
 	}
-	if f.imported.Size(c.SHA256) == c.Size {
+	if s.imported.Size(c.SHA256) == c.Size {
 		r, w := io.Pipe()
-		go func() { w.CloseWithError(f.imported.Copy(w, c.SHA256)) }()
+		go func() { w.CloseWithError(s.imported.Copy(w, c.SHA256)) }()
 		defer context.AfterFunc(ctx, func() { _ = r.Close() })()
 		if took("", errors.Join(take(r), r.Close())) {
 			return true
@@ -199,8 +226,8 @@ func (f *Fetcher) copyFromStick(ctx context.Context, c api.Content, take func(io
 	}
 	copying, cancel := context.WithTimeout(ctx, time.Minute+time.Duration(c.Size/leastCopyRate)*time.Second)
 	defer cancel()
-	for addr := range f.neighboursWithImport(copying, c) {
-		if took(addr, f.receiveFrom(copying, addr, local.PathImports+"/"+c.SHA256, c.Size, take)) {
+	for addr := range s.neighboursWithImport(copying, c) {
+		if took(addr, s.neighbours.receiveFrom(copying, addr, local.PathImports+"/"+c.SHA256, c.Size, take)) {
 			return true
 		}
 	}
@@ -211,4 +238,4 @@ func (f *Fetcher) copyFromStick(ctx context.Context, c api.Content, take func(io
 const leastCopyRate = 128 << 10
 
 // NewImports returns a channel that receives a value after a machine of the site has imported a USB stick. It is for one reader.
-func (f *Fetcher) NewImports() <-chan struct{} { return f.newImports }
+func (f *Fetcher) NewImports() <-chan struct{} { return f.sticks.newImports }

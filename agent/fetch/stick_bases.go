@@ -45,21 +45,21 @@ func (k *knownBases) get(imports int64, read func() []imported.Base) []imported.
 }
 
 // ownBases returns the files that this machine has imported and that can be bases of deltas.
-func (f *Fetcher) ownBases() []imported.Base {
-	return f.importers.own.get(f.importers.count.Load(), f.imported.Bases)
+func (s *sticks) ownBases() []imported.Base {
+	return s.own.get(s.imports.Load(), s.imported.Bases)
 }
 
 // siteBases returns the imported files of the whole site that can be bases of deltas. What neighbours say is not verified here.
-func (f *Fetcher) siteBases(ctx context.Context) []imported.Base {
-	if f.imported.Empty() && len(f.importers.list()) == 0 {
+func (s *sticks) siteBases(ctx context.Context) []imported.Base {
+	if s.imported.Empty() && len(s.importers.list()) == 0 {
 		return nil
 	}
-	return f.importers.site.get(f.importers.count.Load(), func() []imported.Base {
-		all := slices.Clone(f.ownBases())
-		for _, id := range f.importers.list() {
+	return s.site.get(s.imports.Load(), func() []imported.Base {
+		all := slices.Clone(s.ownBases())
+		for _, id := range s.importers.list() {
 			var theirs []imported.Base
-			addr := f.cfg.Swarm.Neighbours(ctx)[id]
-			if addr != "" && !f.isSkipped(addr) && f.askNeighbour(ctx, addr, http.MethodGet, pathBases, nil, &theirs) == nil {
+			addr := s.neighbours.addrs(ctx)[id]
+			if addr != "" && !s.neighbours.isSkipped(addr) && s.neighbours.askNeighbour(ctx, addr, http.MethodGet, pathBases, nil, &theirs) == nil {
 				all = append(all, theirs...)
 			}
 		}
@@ -68,22 +68,22 @@ func (f *Fetcher) siteBases(ctx context.Context) []imported.Base {
 }
 
 // siteHasImports reports whether a machine of the site has imported files.
-func (f *Fetcher) siteHasImports(ctx context.Context) bool {
-	if !f.imported.Empty() {
+func (s *sticks) siteHasImports(ctx context.Context) bool {
+	if !s.imported.Empty() {
 		return true
 	}
-	f.askForImports(ctx)
-	return len(f.importers.list()) > 0
+	s.askForImports(ctx)
+	return len(s.importers.list()) > 0
 }
 
 // bestBase chooses the base for a delta to the file c. It prefers a file from an imported USB stick if that file is likely to be
 // more similar to c. Otherwise it returns own, which is the machine's own earlier version and may be nil.
-func (f *Fetcher) bestBase(ctx context.Context, c api.Content, own *base) *base {
-	b := importedPackage(f.siteBases(ctx), c, own)
+func (s *sticks) bestBase(ctx context.Context, c api.Content, own *base) *base {
+	b := importedPackage(s.siteBases(ctx), c, own)
 	if c.Restricted() {
-		b = f.importedLayer(f.siteBases(ctx), c, own)
+		b = s.importedLayer(s.siteBases(ctx), c, own)
 	}
-	if b == nil || b.file.Validate() != nil || !f.stickHas(ctx, b.file) {
+	if b == nil || b.file.Validate() != nil || !s.stickHas(ctx, b.file) {
 		return own
 	}
 	return b
@@ -119,7 +119,7 @@ func isFileOf(c api.Content, p pkgbase.Package) bool {
 // importedLayer looks among the images imported from USB sticks for a base for a delta to the layer c. It returns the layer that
 // c most likely replaces, or nil. Imported images that this machine has already pulled are skipped, as long as the cache still
 // has the machine's own base, own.file.
-func (f *Fetcher) importedLayer(bases []imported.Base, c api.Content, own *base) *base {
+func (s *sticks) importedLayer(bases []imported.Base, c api.Content, own *base) *base {
 	object, ok := api.ImageOrigin(c.Origins[0])
 	if !ok || own == nil {
 		return nil
@@ -128,7 +128,7 @@ func (f *Fetcher) importedLayer(bases []imported.Base, c api.Content, own *base)
 	var images [][]api.Content
 	for _, b := range bases {
 		pulled := slices.ContainsFunc(own.images, func(image []api.Content) bool { return slices.EqualFunc(image, b.Layers, same) })
-		if !pulled || !f.Has(own.file) {
+		if !pulled || !s.cache.has(own.file) {
 			images = append(images, b.Layers)
 		}
 	}
@@ -147,13 +147,13 @@ func (f *Fetcher) importedLayer(bases []imported.Base, c api.Content, own *base)
 
 // cacheImportedBase copies the base of a delta from the site's imported files into the cache. If the base is a package, the
 // function returns the name by which nodes know that package.
-func (f *Fetcher) cacheImportedBase(ctx context.Context, b *base) (name *pkgbase.Name, err error) {
-	if !f.Has(b.file) && !f.copyFromStick(ctx, b.file, func(r io.Reader) error { return f.Add(ctx, b.file, r) }) {
+func (s *sticks) cacheImportedBase(ctx context.Context, b *base) (name *pkgbase.Name, err error) {
+	if !s.cache.has(b.file) && !s.copyFromStick(ctx, b.file, func(r io.Reader) error { return s.cache.add(ctx, b.file, r) }) {
 		return nil, ErrBaseChanged
 	}
 	if b.archive != nil {
 		name = &pkgbase.Name{Package: *b.archive}
-		err = f.store.Section(b.file.SHA256, func(file *io.SectionReader) (err error) {
+		err = s.cache.store.Section(b.file.SHA256, func(file *io.SectionReader) (err error) {
 			name.List, err = pkgbase.ListOf(ctx, file)
 			return err
 		})
@@ -163,11 +163,11 @@ func (f *Fetcher) cacheImportedBase(ctx context.Context, b *base) (name *pkgbase
 
 // withFileAsBase calls use with the base for a delta. If name is nil, the base is file itself. Otherwise file is a package, and
 // the base consists of the package's unpacked files.
-func (f *Fetcher) withFileAsBase(ctx context.Context, file *io.SectionReader, name *pkgbase.Name, use func(rebuild.Base) error) error {
+func (r *rebuilds) withFileAsBase(ctx context.Context, file *io.SectionReader, name *pkgbase.Name, use func(rebuild.Base) error) error {
 	if name == nil {
 		return use(rebuild.File(file))
 	}
-	archive, err := pkgbase.Unpack(ctx, file, f.baseScratch())
+	archive, err := pkgbase.Unpack(ctx, file, r.baseScratch())
 	if err != nil {
 		return err
 	}
@@ -176,4 +176,4 @@ func (f *Fetcher) withFileAsBase(ctx context.Context, file *io.SectionReader, na
 }
 
 // baseScratch returns the path of the file into which a package is unpacked as a base.
-func (f *Fetcher) baseScratch() string { return f.scratchPath() + ".base" }
+func (r *rebuilds) baseScratch() string { return r.scratchPath() + ".base" }

@@ -26,20 +26,20 @@ const (
 
 // endImport finishes the import of a USB stick. It wakes the downloads of this machine and its neighbours, and reports what the
 // machines do with each version on the stick.
-func (f *Fetcher) endImport(ctx context.Context, carried local.Carried) (local.Imported, error) {
-	f.wakeAfterImport()
-	f.ownBases() // fill the cache now: neighbours would time out on the slow first read
-	done := local.Imported{Neighbours: f.announceImports(ctx)}
+func (s *sticks) endImport(ctx context.Context, carried local.Carried) (local.Imported, error) {
+	s.wakeAfterImport()
+	s.ownBases() // fill the cache now: neighbours would time out on the slow first read
+	done := local.Imported{Neighbours: s.announceImports(ctx)}
 	if len(carried.Versions) == 0 {
 		return done, nil
 	}
 	backoff.Sleep(ctx, settleTime)
-	statuses, _ := f.describeVersionUses(ctx, carried) // describeVersionUses never fails
+	statuses, _ := s.describeVersionUses(ctx, carried) // describeVersionUses never fails
 	if slices.Contains(statuses, "") {
-		f.addUsesOfNeighbours(ctx, carried, statuses)
+		s.addUsesOfNeighbours(ctx, carried, statuses)
 	}
 	unasked := local.Unasked + " yet; the files are used when one arrives"
-	if f.pollsFail() {
+	if s.jobs.pollsFail() {
 		unasked = local.Unasked + ", and none can arrive until the link is back; the files are used then"
 	}
 	for i, v := range carried.Versions {
@@ -51,27 +51,27 @@ func (f *Fetcher) endImport(ctx context.Context, carried local.Carried) (local.I
 
 // describeVersionUses returns, for each version on a USB stick, a text that says what this machine does with the version. The text is
 // empty if the machine has no use for the version.
-func (f *Fetcher) describeVersionUses(_ context.Context, carried local.Carried) ([]string, error) {
+func (s *sticks) describeVersionUses(_ context.Context, carried local.Carried) ([]string, error) {
 	statuses := make([]string, len(carried.Versions))
 	for i, v := range carried.Versions {
-		statuses[i] = f.describeUse(v.Artifact, v.Version)
+		statuses[i] = s.jobs.describeUse(v.Artifact, v.Version)
 	}
 	return statuses, nil
 }
 
 // addUsesOfNeighbours asks the neighbours what they do with the versions on a USB stick, and fills the empty statuses with
 // their answers.
-func (f *Fetcher) addUsesOfNeighbours(ctx context.Context, carried local.Carried, statuses []string) {
+func (s *sticks) addUsesOfNeighbours(ctx context.Context, carried local.Carried, statuses []string) {
 	var mu sync.Mutex
 	var all errgroup.Group
 	all.SetLimit(maxNeighbours)
-	for id, addr := range f.cfg.Swarm.Neighbours(ctx) {
-		if f.isSkipped(addr) {
+	for id, addr := range s.neighbours.addrs(ctx) {
+		if s.neighbours.isSkipped(addr) {
 			continue
 		}
 		all.Go(func() error {
 			var theirs []string
-			_ = f.askNeighbour(ctx, addr, http.MethodPost, pathUses, carried, &theirs) // without an answer, theirs stays empty
+			_ = s.neighbours.askNeighbour(ctx, addr, http.MethodPost, pathUses, carried, &theirs) // without an answer, theirs stays empty
 			mu.Lock()
 			defer mu.Unlock()
 			for i, status := range theirs[:min(len(theirs), len(statuses))] {

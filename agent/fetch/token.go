@@ -18,9 +18,9 @@ func (d *download) currentToken() string {
 
 // renewToken asks the image registry for a new token, because the token may expire during a download. It does not ask while the
 // link is lost, because the failure would be cached.
-func (f *Fetcher) renewToken(ctx context.Context, d *download) {
+func (r *reachability) renewToken(ctx context.Context, d *download) {
 	origin := d.origin.Load()
-	if origin == nil || origin.NewToken == nil || f.allNodesSilent() {
+	if origin == nil || origin.NewToken == nil || r.allNodesSilent() {
 		return
 	}
 	if token := origin.NewToken(ctx); token != "" {
@@ -29,9 +29,9 @@ func (f *Fetcher) renewToken(ctx context.Context, d *download) {
 }
 
 // nodeClientFor returns a client for the node at an address, whose requests carry the download's registry token.
-func (f *Fetcher) nodeClientFor(d *download, addr string) *api.Client {
-	client := *f.http
-	client.Transport = tokenTransport{f.http.Transport, d}
+func (r *reachability) nodeClientFor(d *download, addr string) *api.Client {
+	client := *r.http
+	client.Transport = tokenTransport{r.http.Transport, d}
 	return api.MemberClient(&client, "https://"+addr)
 }
 

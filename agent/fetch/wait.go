@@ -39,28 +39,28 @@ func isInterruption(err error) bool {
 // retryOverLink runs a step that needs the site's link, and repeats the step after an interruption. A download for a command
 // first waits for the link to return. Other downloads repeat the step only if it has made progress, and otherwise fail with a "no
 // link" error.
-func (f *Fetcher) retryOverLink(ctx context.Context, d *download, step func(context.Context) error) error {
+func (r *reachability) retryOverLink(ctx context.Context, d *download, step func(context.Context) error) error {
 	most := d.done()
 	for tries := 1; ; tries++ {
-		f.renewToken(ctx, d)
+		r.renewToken(ctx, d)
 		err := step(ctx)
-		if ctx.Err() != nil || (!isInterruption(err) && !f.nodeMayHaveLostLink(d, err)) {
+		if ctx.Err() != nil || (!isInterruption(err) && !r.nodeMayHaveLostLink(d, err)) {
 			return err
 		}
-		if done := d.done(); done > most && (f.mayWaitForLink(d) || !f.allNodesSilent()) {
+		if done := d.done(); done > most && (r.jobs.mayWaitForLink(d) || !r.allNodesSilent()) {
 			most = done
 			tries = 0
 			continue
 		}
-		if !f.mayWaitForLink(d) {
+		if !r.jobs.mayWaitForLink(d) {
 			return asNoLink(err)
 		}
 		began := time.Now()
-		if err := f.awaitLink(ctx, d); err != nil {
+		if err := r.awaitLink(ctx, d); err != nil {
 			return err
 		}
 		switch waited := time.Since(began); {
-		case waited > f.cfg.Swarm.Patience(): // an outage, and not just the time of a call
+		case waited > r.patience(): // an outage, and not just the time of a call
 			tries = 0
 		case tries == maxTries:
 			return fmt.Errorf("%w: %w", errUndelivered, err)
@@ -81,28 +81,28 @@ func asNoLink(err error) error {
 // nodeMayHaveLostLink reports whether err may mean that the agent's node has lost its own link to the outside. That can happen to
 // a node inside the site. The result is true only for a command's download, which then waits as if this machine had lost the
 // link.
-func (f *Fetcher) nodeMayHaveLostLink(d *download, err error) bool {
+func (r *reachability) nodeMayHaveLostLink(d *download, err error) bool {
 	unavailable := err != nil && api.CodeOf(err) == api.CodeUnavailable && !errors.Is(err, errUndelivered)
-	return unavailable && f.mayWaitForLink(d) && f.cfg.Nodes.OnDemand() && api.ReasonOf(err) != api.ReasonNoRoom
+	return unavailable && r.jobs.mayWaitForLink(d) && r.nodes.OnDemand() && api.ReasonOf(err) != api.ReasonNoRoom
 }
 
 // nodeIsCutOff reports whether the agent's node is inside the site, and has no link to its cluster.
-func (f *Fetcher) nodeIsCutOff() bool { return f.cfg.Nodes.OnDemand() && f.pollsFail() }
+func (r *reachability) nodeIsCutOff() bool { return r.nodes.OnDemand() && r.jobs.pollsFail() }
 
 // pollsFail reports whether the cluster has not answered the agent's last poll.
-func (f *Fetcher) pollsFail() bool { return f.lastAnswer().IsZero() }
+func (js *jobs) pollsFail() bool { return js.lastAnswer().IsZero() }
 
 // awaitLink waits until a node of the region answers again. It returns an error if no command needs the download any more, or
 // if the link works and only the nodes are down.
-func (f *Fetcher) awaitLink(ctx context.Context, d *download) error {
+func (r *reachability) awaitLink(ctx context.Context, d *download) error {
 	d.waiting.Add(1)
 	defer d.waiting.Add(-1)
-	defer f.beginPause(d, waits.NoNode)()
-	for f.allNodesSilent() || f.nodeIsCutOff() {
-		if !f.mayWaitForLink(d) {
-			return f.errNoNode()
+	defer r.jobs.beginPause(d, waits.NoNode)()
+	for r.allNodesSilent() || r.nodeIsCutOff() {
+		if !r.jobs.mayWaitForLink(d) {
+			return r.errNoNode()
 		}
-		if f.onlyNodesDown(ctx, d) {
+		if r.onlyNodesDown(ctx, d) {
 			return errNodesDown
 		}
 		if !backoff.Sleep(ctx, linkInterval) {
@@ -115,16 +115,16 @@ func (f *Fetcher) awaitLink(ctx context.Context, d *download) error {
 // stallHandler returns the function that the cache calls when a swarm delivers nothing. For a command's download, that function
 // waits for the link to return. It then asks a node for the file again, because the node may have evicted the file. The download
 // stays in the swarm meanwhile, so that no unfinished pieces are lost.
-func (f *Fetcher) stallHandler(d *download, request contentstore.Request) func(context.Context) error {
+func (r *reachability) stallHandler(d *download, request contentstore.Request) func(context.Context) error {
 	var since time.Time
 	done := int64(-1)
 	return func(ctx context.Context) error {
-		if !f.mayWaitForLink(d) {
-			return f.errNoNode()
+		if !r.jobs.mayWaitForLink(d) {
+			return r.errNoNode()
 		}
-		err := f.retryOverLink(ctx, d, func(ctx context.Context) error {
-			_, err := f.awaitFileAtNode(ctx, d, request)
-			if f.allNodesSilent() {
+		err := r.retryOverLink(ctx, d, func(ctx context.Context) error {
+			_, err := r.awaitFileAtNode(ctx, d, request)
+			if r.allNodesSilent() {
 				done = -1
 			}
 			return err
@@ -141,10 +141,10 @@ func (f *Fetcher) stallHandler(d *download, request contentstore.Request) func(c
 }
 
 // awaitFileAtNode asks the region's nodes for a file, one after the other, and waits until one of them has it.
-func (f *Fetcher) awaitFileAtNode(ctx context.Context, d *download, request contentstore.Request) (state api.ContentState, err error) {
-	err = f.errNoNode()
-	for _, addr := range f.usableNodes() {
-		state, err = contentstore.Await(ctx, f.nodeClientFor(d, addr), request, f.cfg.Swarm.Patience(), func(int64) {})
+func (r *reachability) awaitFileAtNode(ctx context.Context, d *download, request contentstore.Request) (state api.ContentState, err error) {
+	err = r.errNoNode()
+	for _, addr := range r.usableNodes() {
+		state, err = contentstore.Await(ctx, r.nodeClientFor(d, addr), request, r.patience(), func(int64) {})
 		if err == nil {
 			break
 		}

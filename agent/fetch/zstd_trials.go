@@ -52,8 +52,8 @@ func packageSource(c api.Content) string {
 }
 
 // bytesAtStake returns what a trial with an offered delta would cost. A delta that was begun before a restart is paid for.
-func (f *Fetcher) bytesAtStake(o *offered) int64 {
-	if f.begun.has(o.req.Result) {
+func (r *rebuilds) bytesAtStake(o *offered) int64 {
+	if r.begun.has(o.req.Result) {
 		return 0
 	}
 	return o.Delta.Size
