@@ -33,7 +33,7 @@ func TestPaidDeltaWaitsForMemory(t *testing.T) {
 		apply := func(d *download, mib int64) error {
 			notes.begin(kernel, form)
 			fine := func() error { return nil }
-			return f.rebuilds.applyWhenMemoryAllows(ctx, d, kernel, func() error { return f.rebuilds.rebuildExclusively(ctx, rebuild.Needs{Memory: mib << 20}, fine) }, fine)
+			return f.rebuilds.applyWhenMemoryAllows(ctx, d, kernel, func() error { return f.rebuilds.exclusively(ctx, rebuild.Needs{Memory: mib << 20}, fine) }, fine)
 		}
 		require.ErrorIs(t, apply(&download{}, 60), contentstore.ErrHeld, "a person does not wait")
 

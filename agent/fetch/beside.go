@@ -27,9 +27,9 @@ func (r *rebuilds) fitsBeside(c api.Content, needs rebuild.Needs) bool {
 	return small && runtime.GOMAXPROCS(0) > 1 && min(r.memoryWhenIdle(), r.free()-needs.Disk()) >= roomForTwo
 }
 
-// rebuildInTurn calls run, which rebuilds a file, once no other rebuild is running. If fits is set, run may be called beside
+// inTurn calls run, which rebuilds a file, once no other rebuild is running. If fits is set, run may be called beside
 // one other rebuild, and learns of that. The machine must have the programs and the memory that needs lists.
-func (r *rebuilds) rebuildInTurn(ctx context.Context, needs rebuild.Needs, fits bool, run func(beside bool) error) error {
+func (r *rebuilds) inTurn(ctx context.Context, needs rebuild.Needs, fits bool, run func(beside bool) error) error {
 	var beside chan struct{} // a nil channel is never ready
 	if fits && len(r.turn) > 0 {
 		beside = r.beside

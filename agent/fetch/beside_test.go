@@ -28,7 +28,7 @@ func TestOneSmallPackageIsRebuiltBesideAnother(t *testing.T) {
 			began := make(chan bool, 3)
 			for range cap(began) {
 				go func() {
-					_ = r.rebuildInTurn(t.Context(), rebuild.Needs{}, r.fitsBeside(api.Content{Size: tc.size}, rebuild.Needs{}), func(beside bool) error {
+					_ = r.inTurn(t.Context(), rebuild.Needs{}, r.fitsBeside(api.Content{Size: tc.size}, rebuild.Needs{}), func(beside bool) error {
 						began <- beside
 						<-t.Context().Done()
 						return nil

@@ -80,7 +80,7 @@ func (c *cachedFile) addToCache(ctx context.Context) func(io.Reader) error {
 
 // countCopy counts the file as received from within the site.
 func (c *cachedFile) countCopy(size int64) {
-	c.usage.recordUsage(c.file.purpose(), api.MirrorUsage{Contents: 1, FromPeers: size})
+	c.usage.record(c.file.purpose(), api.MirrorUsage{Contents: 1, FromPeers: size})
 }
 
 // stickHelps reports whether a USB stick has brought the file. While less than half of the file has been downloaded, a stick also
@@ -89,7 +89,7 @@ func (c *cachedFile) stickHelps(ctx context.Context) bool {
 	if c.file.isDelta { // the download of the delta's result checks the sticks itself
 		return false
 	}
-	if c.sticks.isOnStick(ctx, c.file.Content) {
+	if c.sticks.has(ctx, c.file.Content) {
 		return true
 	}
 	return c.progress.Done() < c.file.Size/2 && c.sticks.bestBase(ctx, c.file.Content, c.file.base) != c.file.base
@@ -108,7 +108,7 @@ func (c *cachedFile) fromLocalStore(context.Context) (Source, error) {
 
 // fromStick copies the file from a USB stick that a machine of the site has imported.
 func (c *cachedFile) fromStick(ctx context.Context) (Source, error) {
-	if c.file.secret || !c.sticks.copyFromStick(ctx, c.file.Content, c.addToCache(ctx)) {
+	if c.file.secret || !c.sticks.copyFile(ctx, c.file.Content, c.addToCache(ctx)) {
 		return tryNext, nil
 	}
 	c.countCopy(c.file.Size)
@@ -181,11 +181,11 @@ func (c *cachedFile) fromDelta(ctx context.Context) (Source, error) {
 		}
 		c.elections.roles.Store(content.SHA256, roleRebuilds) // the download has cleared the role
 	}
-	err := c.deltas.getAsDelta(ctx, c.download, content, site.base, c.progress)
+	err := c.deltas.get(ctx, c.download, content, site.base, c.progress)
 	own := c.file.base // to try next if the best base is from a stick
 	hasOther := own != nil && own != site.base
 	if err != nil && !errors.Is(err, contentstore.ErrHeld) && hasOther && c.deltas.checkMayRebuild(content, own) == nil {
-		err = c.deltas.getAsDelta(ctx, c.download, content, own, c.progress)
+		err = c.deltas.get(ctx, c.download, content, own, c.progress)
 	}
 	c.elections.roles.Delete(content.SHA256)
 	site.whyWhole = err

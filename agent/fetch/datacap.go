@@ -20,7 +20,7 @@ import (
 // job it returns link.Normal and false.
 func (js *jobs) highestPriority(purpose meter.Purpose) (link.Priority, bool) {
 	var scans, others []link.Priority
-	js.eachJob(nil, purpose, func(j *Job) {
+	js.each(nil, purpose, func(j *Job) {
 		if j.cmd.Kind == api.KindScan {
 			scans = append(scans, j.terms.Priority)
 		} else {
@@ -51,7 +51,7 @@ func (js *jobs) priority(purpose meter.Purpose) link.Priority {
 // manager. An urgent command goes on, and only records that it exceeds the cap. The parameter owner selects the affected job. If
 // owner is nil, all jobs that need files for purpose are affected.
 func (js *jobs) postpone(owner *Job, purpose meter.Purpose, held *link.OverDataCapError) error {
-	js.eachJob(owner, purpose, func(j *Job) {
+	js.each(owner, purpose, func(j *Job) {
 		switch {
 		case j.cmd.Kind == api.KindScan: // a scan goes on, and reports the lists that it could not get
 		case j.terms.Priority == link.Urgent:
@@ -86,9 +86,9 @@ func (f *Fetcher) costFromNode(file File) link.Download {
 	c := file.Content
 	cost := link.Download{Name: c.SHA256, Priority: f.jobs.priority(file.purpose()), Missing: func() int64 { return max(0, c.Size-max(f.cache.bytesInSwarm(c), f.cache.bytesInPart(c))) }}
 	if !file.secret {
-		cost.Imported = func(ctx context.Context) bool { return f.sticks.stickHas(ctx, c) }
+		cost.Imported = func(ctx context.Context) bool { return f.sticks.hasAndFits(ctx, c) }
 		cost.InSite = func(ctx context.Context) bool { // a neighbour with a small file would already have sent it
-			return f.nodeInSiteHas(ctx, c) || (c.Size > api.SmallContent && f.neighbours.inSwarmOfSite(ctx, c))
+			return f.nodeInSiteHas(ctx, c) || (c.Size > api.SmallContent && f.neighbours.haveInSwarm(ctx, c))
 		}
 	}
 	return cost
@@ -106,9 +106,9 @@ func Package(p api.PatchPackage, request func(api.PatchPackage) local.Request) N
 	return Needed{p.Content, func(context.Context) File { return requestedFile(request(p)) }}
 }
 
-// inSwarmOfSite reports whether a neighbour has a large file or is downloading it. In that case the file already counts against
+// haveInSwarm reports whether a neighbour has a large file or is downloading it. In that case the file already counts against
 // the site's data cap.
-func (n *neighbours) inSwarmOfSite(ctx context.Context, c api.Content) bool {
+func (n *neighbours) haveInSwarm(ctx context.Context, c api.Content) bool {
 	s := n.survey(ctx, c, nil)
 	return s.holder != "" && s.role == ""
 }
@@ -167,9 +167,9 @@ func (f *Fetcher) estimateLinkBytes(ctx context.Context, purpose meter.Purpose, 
 		return file.Size
 	}
 	form := f.rebuilds.formFor(file.Content)
-	a, err := f.deltas.requestDelta(ctx, d, file.Content, b, form)
+	a, err := f.deltas.request(ctx, d, file.Content, b, form)
 	if err != nil && own != nil && own != b && f.deltas.checkMayRebuild(file.Content, own) == nil {
-		a, err = f.deltas.requestDelta(ctx, d, file.Content, own, form)
+		a, err = f.deltas.request(ctx, d, file.Content, own, form)
 	}
 	if err == nil {
 		size := a.Delta.Size
@@ -201,9 +201,9 @@ func (f *Fetcher) totalCost(purpose meter.Purpose, files []Needed, sizes []int64
 	}
 }
 
-// stickHas reports whether an imported USB stick has a file, and the cache has room for it.
-func (s *sticks) stickHas(ctx context.Context, c api.Content) bool {
-	return c.Size <= min(s.cache.capacity(), s.cache.free()) && s.isOnStick(ctx, c)
+// hasAndFits reports whether an imported USB stick has a file, and the cache has room for it.
+func (s *sticks) hasAndFits(ctx context.Context, c api.Content) bool {
+	return c.Size <= min(s.cache.capacity(), s.cache.free()) && s.has(ctx, c)
 }
 
 // nodeInSiteHas reports whether the agent's node is inside the site and has a file.
@@ -214,5 +214,5 @@ func (f *Fetcher) nodeInSiteHas(ctx context.Context, c api.Content) bool {
 // siteHas reports whether a file is within the site: in this machine's cache, on an imported USB stick, at a neighbour, or at a
 // node inside the site.
 func (f *Fetcher) siteHas(ctx context.Context, c api.Content) bool {
-	return f.cache.has(c) || f.sticks.stickHas(ctx, c) || f.neighbours.survey(ctx, c, nil).holder != "" || f.nodeInSiteHas(ctx, c)
+	return f.cache.has(c) || f.sticks.hasAndFits(ctx, c) || f.neighbours.survey(ctx, c, nil).holder != "" || f.nodeInSiteHas(ctx, c)
 }

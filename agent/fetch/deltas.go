@@ -174,18 +174,18 @@ func checkPrograms(names ...string) error {
 	return nil
 }
 
-// rebuildExclusively is rebuildInTurn for work that never runs beside the rebuild whose turn it is.
-func (r *rebuilds) rebuildExclusively(ctx context.Context, needs rebuild.Needs, run func() error) error {
-	return r.rebuildInTurn(ctx, needs, false, func(bool) error { return run() })
+// exclusively is inTurn for work that never runs beside the rebuild whose turn it is.
+func (r *rebuilds) exclusively(ctx context.Context, needs rebuild.Needs, run func() error) error {
+	return r.inTurn(ctx, needs, false, func(bool) error { return run() })
 }
 
 // scratchPath returns the path of the temporary file that a rebuild uses.
 func (r *rebuilds) scratchPath() string { return filepath.Join(r.dir, "scratch") }
 
-// getAsDelta requests a delta from the base b to the file c, and rebuilds c with that delta. Some deltas unpack a kernel image,
-// which can fail on this machine. After such a failure, getAsDelta tries a simpler delta. The caller has reserved room for c.
-func (dl *deltas) getAsDelta(ctx context.Context, d *download, c api.Content, b *base, p *contentstore.Progress) error {
-	o, err := dl.requestDelta(ctx, d, c, b, dl.rebuilds.formFor(c))
+// get requests a delta from the base b to the file c, and rebuilds c with that delta. Some deltas unpack a kernel image,
+// which can fail on this machine. After such a failure, get tries a simpler delta. The caller has reserved room for c.
+func (dl *deltas) get(ctx context.Context, d *download, c api.Content, b *base, p *contentstore.Progress) error {
+	o, err := dl.request(ctx, d, c, b, dl.rebuilds.formFor(c))
 	if err != nil {
 		return err
 	}
@@ -193,7 +193,7 @@ func (dl *deltas) getAsDelta(ctx context.Context, d *download, c api.Content, b 
 	if ctx.Err() != nil || !o.mayBeDueToKernelImage(err) {
 		return err
 	}
-	o, err = dl.requestDelta(ctx, d, c, b, deltaproto.Compact) // still far cheaper than the whole file
+	o, err = dl.request(ctx, d, c, b, deltaproto.Compact) // still far cheaper than the whole file
 	if err != nil {
 		return err
 	}
@@ -214,7 +214,7 @@ func (dl *deltas) fetchAndApply(ctx context.Context, d *download, o *offered, b 
 	if o.req.Installed != nil {
 		dl.rebuilds.begun.begin(c, o.Form.Known())
 	}
-	if err := dl.fetchDelta(ctx, d, o.node, o.Delta, c.Restricted()); err != nil {
+	if err := dl.fetch(ctx, d, o.node, o.Delta, c.Restricted()); err != nil {
 		return fmt.Errorf("get the delta: %w", err)
 	}
 	opened := false // a delta that this machine's disk has damaged may be good for the others
@@ -227,7 +227,7 @@ func (dl *deltas) fetchAndApply(ctx context.Context, d *download, o *offered, b 
 		return err // the next fetch finds the delta
 	}
 	dl.rebuilds.begun.end(c)
-	dl.rebuilds.abandonRebuild(c)
+	dl.rebuilds.abandon(c)
 	_ = dl.cache.store.Remove(o.Delta.SHA256) // after an error, the cache evicts the delta later
 	if opened && slices.Contains(o.Needs.Programs, "zstd") {
 		dl.rebuilds.zstdTrials.of(c).record(err)
@@ -237,10 +237,10 @@ func (dl *deltas) fetchAndApply(ctx context.Context, d *download, o *offered, b 
 			return fmt.Errorf("%w: the zstd of this machine writes other bytes", rebuild.ErrOtherBytes)
 		}
 		o.req.Failed = true
-		_, _ = dl.postDelta(ctx, d, o.node, &o.req) // if this report is lost, the next machine sends one
+		_, _ = dl.post(ctx, d, o.node, &o.req) // if this report is lost, the next machine sends one
 	}
 	if err == nil {
-		dl.usage.recordUsage(meter.OfContent(c.Restricted()), api.MirrorUsage{Rebuilt: 1, Saved: c.Size - o.Delta.Size})
+		dl.usage.record(meter.OfContent(c.Restricted()), api.MirrorUsage{Rebuilt: 1, Saved: c.Size - o.Delta.Size})
 		telemetry.For(ctx, dl.log).Info("content rebuilt from a delta", "sha256", c.SHA256, "bytes", c.Size, "delta_bytes", o.Delta.Size, "form", string(o.Form.Known()))
 	}
 	return err
@@ -254,7 +254,7 @@ func (dl *deltas) applyInTurn(ctx context.Context, o *offered, b *base, patch *i
 	if err != nil {
 		return err
 	}
-	return dl.rebuilds.rebuildInTurn(ctx, o.Needs, b.installed != nil && dl.rebuilds.fitsBeside(c, o.Needs), func(beside bool) error {
+	return dl.rebuilds.inTurn(ctx, o.Needs, b.installed != nil && dl.rebuilds.fitsBeside(c, o.Needs), func(beside bool) error {
 		// Check again: time has passed, and the delta's download may have shown that the link is fast.
 		if err := dl.checkCanApply(c, o.Answer, c.Size); err != nil {
 			return err
@@ -297,10 +297,10 @@ func (dl *deltas) checkCanApply(c api.Content, a deltaproto.Answer, saving int64
 	return cmp.Or(dl.rebuilds.checkWorthRebuilding(c.Size, saving, len(a.Needs.Programs) > 0), checkPrograms(a.Needs.Programs...))
 }
 
-// fetchDelta downloads a delta into the cache like any other file, because several machines of a large site may need it. node is
+// fetch downloads a delta into the cache like any other file, because several machines of a large site may need it. node is
 // the address of the node that has offered it. secret means that the delta rebuilds a layer of a container image. Neighbours must
 // not be asked for such a delta.
-func (dl *deltas) fetchDelta(ctx context.Context, d *download, node string, delta api.Content, secret bool) error {
+func (dl *deltas) fetch(ctx context.Context, d *download, node string, delta api.Content, secret bool) error {
 	for {
 		state, err := dl.startOrJoin(ctx, d, File{Content: delta, secret: secret, isDelta: true, offeredBy: node})
 		if ctx.Err() != nil {

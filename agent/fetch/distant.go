@@ -26,14 +26,14 @@ const (
 	directTurns = 2
 )
 
-// hasNoNeighbour reports whether this machine is the only one of its site.
-func (n *neighbours) hasNoNeighbour(ctx context.Context) bool {
+// isAlone reports whether this machine is the only one of its site.
+func (n *neighbours) isAlone(ctx context.Context) bool {
 	return len(n.addrs(ctx)) == 0
 }
 
 // isAloneAndDistant reports whether this machine has no neighbour, and a long round trip to its node.
 func (f *Fetcher) isAloneAndDistant(ctx context.Context) bool {
-	return f.cfg.Nodes.SlowLink() && f.neighbours.hasNoNeighbour(ctx)
+	return f.cfg.Nodes.SlowLink() && f.neighbours.isAlone(ctx)
 }
 
 // Prepare connects to a distant node in the background, if the job is going to download a patch set from there. The caller
@@ -58,7 +58,7 @@ func (f *Fetcher) bypassesSwarm(ctx context.Context, file File) bool {
 	case c.Size <= api.SmallContent, c.Size > maxDirect, file.purpose() != meter.Packages, f.cache.bytesInSwarm(c) > 0:
 		return false
 	case f.cache.bytesInPart(c) > 0:
-		return f.neighbours.hasNoNeighbour(ctx)
+		return f.neighbours.isAlone(ctx)
 	}
 	return f.isAloneAndDistant(ctx)
 }

@@ -146,8 +146,8 @@ func (ds *downloads) joinAsCommand(command *download, c api.Content) {
 	}
 }
 
-// downloadOf returns the running download of a file, or an empty one if there is none.
-func (ds *downloads) downloadOf(c api.Content) *download {
+// of returns the running download of a file, or an empty one if there is none.
+func (ds *downloads) of(c api.Content) *download {
 	running, _ := ds.running.Load(c.SHA256)
 	if r, ok := running.(runningDownload); ok {
 		return r.download
@@ -168,7 +168,7 @@ func (f *Fetcher) startOrJoin(ctx context.Context, d *download, file File) (api.
 	mayWaitForLink := f.jobs.mayWaitForLink(d)
 	if mayWaitForLink {
 		f.downloads.joinAsCommand(d, c)
-	} else if f.downloads.downloadOf(c).waiting.Load() > 0 {
+	} else if f.downloads.of(c).waiting.Load() > 0 {
 		return api.ContentState{}, f.reach.errNoNode()
 	}
 	state, err := f.cache.fetches.ObtainWith(ctx, c, answerWait, func(ctx context.Context, _ api.Content, p *contentstore.Progress) (string, error) {

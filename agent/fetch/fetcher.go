@@ -208,11 +208,11 @@ type usage struct {
 	counts api.MirrorUsage // since the last report
 }
 
-// recordUsage adds the counts of a download to the next usage report, and to the job that the download was for.
-func (us *usage) recordUsage(purpose meter.Purpose, u api.MirrorUsage) {
+// record adds the counts of a download to the next usage report, and to the job that the download was for.
+func (us *usage) record(purpose meter.Purpose, u api.MirrorUsage) {
 	bytes := u.FromPeers + u.FromNodes
 	us.received.Add(bytes)
-	us.jobs.addToJob(purpose, api.Transfer{FromPeers: u.FromPeers, FromNodes: u.FromNodes, Total: bytes, Done: bytes, Saved: u.Saved, NoDelta: u.NoDelta})
+	us.jobs.addTransfer(purpose, api.Transfer{FromPeers: u.FromPeers, FromNodes: u.FromNodes, Total: bytes, Done: bytes, Saved: u.Saved, NoDelta: u.NoDelta})
 	us.mu.Lock()
 	defer us.mu.Unlock()
 	us.counts.Add(u)
@@ -222,12 +222,12 @@ func (us *usage) recordUsage(purpose meter.Purpose, u api.MirrorUsage) {
 // countUpstream adds bytes that have come from an upstream repository or a registry to the job that they were for.
 func (us *usage) countUpstream(purpose meter.Purpose, bytes int64) {
 	us.received.Add(bytes)
-	us.jobs.addToJob(purpose, api.Transfer{Total: bytes, Done: bytes})
+	us.jobs.addTransfer(purpose, api.Transfer{Total: bytes, Done: bytes})
 }
 
-// reportUsage passes the cache's new counts of files and bytes to send, until ctx ends. If send fails, the counts are sent
+// report passes the cache's new counts of files and bytes to send, until ctx ends. If send fails, the counts are sent
 // together with the next new counts, so that an idle agent sends nothing.
-func (us *usage) reportUsage(ctx context.Context, send func(context.Context, api.MirrorUsage) error) {
+func (us *usage) report(ctx context.Context, send func(context.Context, api.MirrorUsage) error) {
 	var unsent api.MirrorUsage
 	for range backoff.Rounds(ctx, reportInterval, &us.changed) {
 		us.mu.Lock()

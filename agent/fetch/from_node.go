@@ -43,7 +43,7 @@ func (f *Fetcher) nodeSource(ctx context.Context, addr string, d *download, file
 		Stalled:        f.reach.stallHandler(d, contentstore.Request{Content: c, InRegion: file.secret}),
 		RequestLimiter: f.reach.requestLimiter(file.purpose(), length),
 		SwarmLimiter: func(ctx context.Context) (func(), error) {
-			return f.downloads.inSwarm.wait(ctx, c.Size, f.jobs.priorityFunc(file.purpose()), func() bool { return !file.secret && f.neighbours.seededInSite(ctx, c) })
+			return f.downloads.inSwarm.wait(ctx, c.Size, f.jobs.priorityFunc(file.purpose()), func() bool { return !file.secret && f.neighbours.haveWhole(ctx, c) })
 		},
 		Lead: min(leadTrips*f.cfg.Swarm.RoundTrip(), maxLead),
 	}
@@ -72,7 +72,7 @@ func (f *Fetcher) pullFromNodes(ctx context.Context, d *download, file File, p *
 			f.cfg.Swarm.NoteFile(ctx, c.SHA256, c.Size, c.Size)
 		}
 		if err == nil {
-			f.usage.recordUsage(file.purpose(), api.MirrorUsage{Contents: 1, FromPeers: got.FromPeers, FromNodes: got.FromNodes + got.FromFallback})
+			f.usage.record(file.purpose(), api.MirrorUsage{Contents: 1, FromPeers: got.FromPeers, FromNodes: got.FromNodes + got.FromFallback})
 			return Source{Node, id}, nil
 		}
 		// Another node may keep an image that its registry has deleted.

@@ -84,7 +84,7 @@ func (f *Fetcher) Open(ctx context.Context, file File) (io.ReadSeekCloser, error
 			f.cfg.Link.NoteOversize(c.Size)
 		}
 		if err != nil {
-			f.usage.recordUsage(meter.Images, api.MirrorUsage{Refused: 1})
+			f.usage.record(meter.Images, api.MirrorUsage{Refused: 1})
 			return nil, err
 		}
 		if state.Ready {

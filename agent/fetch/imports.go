@@ -14,8 +14,8 @@ import (
 	"redflag/internal/base/telemetry"
 )
 
-// addLocalImportRoutes adds the local routes with which the machine's administrator imports files from a USB stick.
-func (s *sticks) addLocalImportRoutes(mux *http.ServeMux) {
+// addLocalRoutes adds the local routes with which the machine's administrator imports files from a USB stick.
+func (s *sticks) addLocalRoutes(mux *http.ServeMux) {
 	withContent := func(handle func(*http.Request, api.Content) (any, error)) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
 			size, _ := strconv.ParseInt(r.URL.Query().Get(local.ParamSize), 10, 64) // the store refuses 0
@@ -43,10 +43,10 @@ func (s *sticks) importFile(r *http.Request, c api.Content) (any, error) {
 	return nil, api.Errorf(api.CodeTooLarge, "it has %s and needs twice that, but the agent has %s of disk left", api.Bytes(c.Size), api.Bytes(max(free, 0)))
 }
 
-// maintainImports tells the neighbours if this machine has imported files, and then removes expired ones once a day until ctx ends.
-func (s *sticks) maintainImports(ctx context.Context) {
+// maintain tells the neighbours if this machine has imported files, and then removes expired ones once a day until ctx ends.
+func (s *sticks) maintain(ctx context.Context) {
 	if !s.imported.Empty() {
-		s.announceImports(ctx)
+		s.announce(ctx)
 	}
 	for range backoff.NowAndEvery(ctx, 24*time.Hour) {
 		if err := s.imported.Expire(time.Now()); err != nil {

@@ -77,9 +77,9 @@ func (u interruptedRebuilds) expire(current string) {
 	}
 }
 
-// abandonRebuild removes the pieces that resume has kept, once the download has given up their delta. If another rebuild has the
+// abandon removes the pieces that resume has kept, once the download has given up their delta. If another rebuild has the
 // turn, they are left to expire instead, because the download of the whole file must not wait for that rebuild.
-func (r *rebuilds) abandonRebuild(c api.Content) {
+func (r *rebuilds) abandon(c api.Content) {
 	select {
 	case r.turn <- struct{}{}:
 		r.interrupted.end(c)
@@ -91,7 +91,7 @@ func (r *rebuilds) abandonRebuild(c api.Content) {
 // expireInterrupted removes the work of rebuilds that nobody has continued, once a day until ctx ends.
 func (r *rebuilds) expireInterrupted(ctx context.Context) {
 	for range backoff.NowAndEvery(ctx, 24*time.Hour) {
-		_ = r.rebuildExclusively(ctx, rebuild.Needs{}, func() error { // it fails only if ctx has ended
+		_ = r.exclusively(ctx, rebuild.Needs{}, func() error { // it fails only if ctx has ended
 			r.interrupted.expire("")
 			return nil
 		})

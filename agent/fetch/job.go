@@ -185,8 +185,8 @@ func (j *Job) owns(owner *Job, purpose meter.Purpose) bool {
 	return j.terms.Packages
 }
 
-// eachJob calls visit for each job to which a download belongs (see Job.owns), the oldest first, with the jobs locked.
-func (js *jobs) eachJob(owner *Job, purpose meter.Purpose, visit func(*Job)) {
+// each calls visit for each job to which a download belongs (see Job.owns), the oldest first, with the jobs locked.
+func (js *jobs) each(owner *Job, purpose meter.Purpose, visit func(*Job)) {
 	js.mu.Lock()
 	defer js.mu.Unlock()
 	for _, j := range js.all {
@@ -196,11 +196,11 @@ func (js *jobs) eachJob(owner *Job, purpose meter.Purpose, visit func(*Job)) {
 	}
 }
 
-// addToJob adds the bytes of a downloaded package or layer to one job: the oldest job that is counting files for purpose. Each
+// addTransfer adds the bytes of a downloaded package or layer to one job: the oldest job that is counting files for purpose. Each
 // byte thus counts only once.
-func (js *jobs) addToJob(purpose meter.Purpose, bytes api.Transfer) {
+func (js *jobs) addTransfer(purpose meter.Purpose, bytes api.Transfer) {
 	added := false
-	js.eachJob(nil, purpose, func(j *Job) {
+	js.each(nil, purpose, func(j *Job) {
 		if added || !j.terms.CountsBytes || j.getsPayload {
 			return
 		}
@@ -215,7 +215,7 @@ func (js *jobs) addToJob(purpose meter.Purpose, bytes api.Transfer) {
 
 // waitsForLink reports whether any running command needs files for purpose (packages or images) and would wait for a lost link.
 func (js *jobs) waitsForLink(purpose meter.Purpose) (mayWaitForLink bool) {
-	js.eachJob(nil, purpose, func(j *Job) { mayWaitForLink = mayWaitForLink || j.terms.WaitsForLink })
+	js.each(nil, purpose, func(j *Job) { mayWaitForLink = mayWaitForLink || j.terms.WaitsForLink })
 	return mayWaitForLink
 }
 

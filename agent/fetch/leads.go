@@ -26,9 +26,9 @@ func (l *neighbourServer) answerWillFetchFirst(w http.ResponseWriter, r *http.Re
 	writeJSON(w, l.jobs.willFetchFirst(q.Get("artifact"), q.Get("version")), nil)
 }
 
-// awaitDeltaNeighbours waits while a neighbour is fetching a version and may use a delta for it. Such a neighbour is called a leader. The
+// awaitLeaders waits while a neighbour is fetching a version and may use a delta for it. Such a neighbour is called a leader. The
 // wait lasts at most siteTime.
-func (n *neighbours) awaitDeltaNeighbours(ctx context.Context, artifact, version string) {
+func (n *neighbours) awaitLeaders(ctx context.Context, artifact, version string) {
 	ctx, cancel := context.WithTimeout(ctx, siteTime)
 	defer cancel()
 	path := pathLeads + "?" + url.Values{"artifact": {artifact}, "version": {version}}.Encode()
@@ -60,12 +60,12 @@ func (n *neighbours) awaitDeltaNeighbours(ctx context.Context, artifact, version
 func (n *neighbours) askWillFetchFirst(ctx context.Context, addr, path string) (leads bool) {
 	ctx, cancel := context.WithTimeout(ctx, neighbourWait)
 	defer cancel()
-	return !n.isSkipped(addr) && n.neighbourClient(addr).Do(ctx, http.MethodGet, path, nil, &leads) == nil && leads
+	return !n.isSkipped(addr) && n.client(addr).Do(ctx, http.MethodGet, path, nil, &leads) == nil && leads
 }
 
-// neighbourGetsWhole reports whether a neighbour is downloading a whole payload instead of a delta. If a neighbour is still
+// oneGetsWhole reports whether a neighbour is downloading a whole payload instead of a delta. If a neighbour is still
 // deciding, the function waits up to offerTime for the decision.
-func (n *neighbours) neighbourGetsWhole(ctx context.Context, payload api.Content) bool {
+func (n *neighbours) oneGetsWhole(ctx context.Context, payload api.Content) bool {
 	for end := time.Now().Add(offerTime); ; {
 		s := n.survey(ctx, payload, nil)
 		if s.holder != "" || !s.asking || time.Now().After(end) || !backoff.Sleep(ctx, offerPause) {

@@ -87,7 +87,7 @@ func (l *neighbourServer) handler() http.Handler {
 		}
 	})
 	mux.HandleFunc("GET "+pathLeads, l.answerWillFetchFirst)
-	l.sticks.addNeighbourImportRoutes(mux)
+	l.sticks.addNeighbourRoutes(mux)
 	return mux
 }
 
@@ -136,7 +136,7 @@ func (l *neighbourServer) describeFileState(c api.Content) (holding, error) {
 	r, hasRole := l.elections.roles.Load(c.SHA256)
 	_, coming := l.downloads.fromNodes.Load(c.SHA256)
 	if hasRole && (r != roleAsks || !coming) {
-		return holding{Role: r.(role), Done: l.downloads.downloadOf(c).done()}, nil //nolint:forcetypeassert // roles has no other
+		return holding{Role: r.(role), Done: l.downloads.of(c).done()}, nil //nolint:forcetypeassert // roles has no other
 	}
 	if l.payloads.isRebuilding(c.SHA256) {
 		return holding{Role: roleRebuilds}, nil

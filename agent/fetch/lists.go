@@ -46,7 +46,7 @@ type unpackedList struct{ *cachedFile }
 
 // stickHelps reports whether a USB stick has brought the packed form of the list.
 func (l unpackedList) stickHelps(ctx context.Context) bool {
-	return l.sticks.isOnStick(ctx, l.file.list.Packed)
+	return l.sticks.has(ctx, l.file.list.Packed)
 }
 
 // fromLocalStore looks for the unpacked list in the cache. If the cache has the packed list, the function declines the download,
@@ -109,7 +109,7 @@ func (dl *deltas) patchList(ctx context.Context, d *download, c api.Content, l *
 	err := dl.reach.retryOverLink(ctx, d, func(ctx context.Context) (err error) {
 		asking, stop := dl.rebuilds.withDeltaTimeout(ctx, l.Packed.Size)
 		defer stop()
-		node, a, err = dl.askForDelta(asking, d, &req)
+		node, a, err = dl.askNodes(asking, d, &req)
 		if err != nil {
 			return cmp.Or(context.Cause(asking), err)
 		}
@@ -118,7 +118,7 @@ func (dl *deltas) patchList(ctx context.Context, d *download, c api.Content, l *
 	if err != nil {
 		return err
 	}
-	if err := dl.fetchDelta(ctx, d, node, a.Delta, false); err != nil {
+	if err := dl.fetch(ctx, d, node, a.Delta, false); err != nil {
 		return fmt.Errorf("get the delta: %w", err)
 	}
 	var applying error // unlike the errors of Section, this error may be the delta's fault
@@ -130,13 +130,13 @@ func (dl *deltas) patchList(ctx context.Context, d *download, c api.Content, l *
 	})
 	req.Failed = isDeltaWrong(applying)
 	if req.Failed {
-		_, _ = dl.postDelta(ctx, d, node, &req) // if this report is lost, the next machine sends one
+		_, _ = dl.post(ctx, d, node, &req) // if this report is lost, the next machine sends one
 	}
 	if err != nil {
 		return err
 	}
 	dl.cache.store.SetModified(c.SHA256, a.Modified)
-	dl.usage.recordUsage(meter.Packages, api.MirrorUsage{Rebuilt: 1, Saved: l.Packed.Size - a.Delta.Size})
+	dl.usage.record(meter.Packages, api.MirrorUsage{Rebuilt: 1, Saved: l.Packed.Size - a.Delta.Size})
 	return nil
 }
 

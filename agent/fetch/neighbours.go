@@ -129,12 +129,12 @@ func (f *Fetcher) pullFrom(ctx context.Context, addr string, c api.Content, p *c
 		}
 		cancel(errUndelivered)
 	}()
-	_, err := f.cache.store.Pull(ctx, contentstore.Source{Client: f.neighbours.neighbourClient(addr), Patience: f.cfg.Swarm.Patience}, c, p)
+	_, err := f.cache.store.Pull(ctx, contentstore.Source{Client: f.neighbours.client(addr), Patience: f.cfg.Swarm.Patience}, c, p)
 	return err
 }
 
-// neighbourClient returns a client for the neighbour at an address.
-func (n *neighbours) neighbourClient(addr string) *api.Client {
+// client returns a client for the neighbour at an address.
+func (n *neighbours) client(addr string) *api.Client {
 	return api.MemberClient(n.http, "https://"+addr)
 }
 
@@ -168,9 +168,9 @@ func (n *neighbours) askAll(ctx context.Context, c api.Content, skip []string) (
 	}
 }
 
-// seededInSite reports whether a neighbour has the whole of a large file. A neighbour that is still downloading the file does not
+// haveWhole reports whether a neighbour has the whole of a large file. A neighbour that is still downloading the file does not
 // count, because the rest has yet to cross the site's link.
-func (n *neighbours) seededInSite(ctx context.Context, c api.Content) bool {
+func (n *neighbours) haveWhole(ctx context.Context, c api.Content) bool {
 	_, replies := n.askAll(ctx, c, nil)
 	for r := range replies {
 		if r.err == nil && r.Seeds {
@@ -227,17 +227,17 @@ func surveyOf(addrs map[string]string, replies iter.Seq[reply]) survey {
 
 // askAboutFile asks one neighbour whether it has a file or is getting the file. If neither is so, the error has api.CodeNotFound.
 func (n *neighbours) askAboutFile(ctx context.Context, addr string, c api.Content) (h holding, err error) {
-	err = n.askNeighbour(ctx, addr, http.MethodPost, contentstore.PathContents+"?have=true", c, &h)
+	err = n.ask(ctx, addr, http.MethodPost, contentstore.PathContents+"?have=true", c, &h)
 	return h, err
 }
 
-// askNeighbour sends a small request to a neighbour, and waits up to neighbourWait even if ctx ends. A neighbour that is too
+// ask sends a small request to a neighbour, and waits up to neighbourWait even if ctx ends. A neighbour that is too
 // slow is then skipped for a while, so that a machine that is switched off does not delay every package.
-func (n *neighbours) askNeighbour(ctx context.Context, addr, method, path string, in, out any) error {
+func (n *neighbours) ask(ctx context.Context, addr, method, path string, in, out any) error {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), neighbourWait)
 	defer cancel()
-	err := n.neighbourClient(addr).Do(ctx, method, path, in, out)
+	err := n.client(addr).Do(ctx, method, path, in, out)
 	switch {
 	case err == nil, api.CodeOf(err) == api.CodeNotFound:
 		n.slow.remove(addr)

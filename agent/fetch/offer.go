@@ -54,9 +54,9 @@ func (o *offered) simplerFormMayWork(err error) bool {
 	return o.mayBeDueToKernelImage(err) || (o.Form.IsCompact() && errors.Is(err, rebuild.ErrMemory))
 }
 
-// requestDelta asks a node for a delta from the base b to the file c, and checks that this machine can apply the delta. The delta
+// request asks a node for a delta from the base b to the file c, and checks that this machine can apply the delta. The delta
 // is not downloaded yet. For a package, the function asks for the format form first, and then for simpler formats.
-func (dl *deltas) requestDelta(ctx context.Context, d *download, c api.Content, b *base, form deltaproto.Form) (_ *offered, err error) {
+func (dl *deltas) request(ctx context.Context, d *download, c api.Content, b *base, form deltaproto.Form) (_ *offered, err error) {
 	req := deltaproto.Request{Result: c, Base: b.file, Version: rebuild.Version}
 	if b.installed != nil {
 		req.Installed, err = b.installed.Check(ctx)
@@ -72,7 +72,7 @@ func (dl *deltas) requestDelta(ctx context.Context, d *download, c api.Content, 
 	for {
 		o := &offered{req: req}
 		err := dl.reach.retryOverLink(ctx, d, func(ctx context.Context) (err error) {
-			o.node, o.Answer, err = dl.askForDelta(ctx, d, &req)
+			o.node, o.Answer, err = dl.askNodes(ctx, d, &req)
 			return err
 		})
 		if err == nil {
@@ -98,7 +98,7 @@ func (dl *deltas) checkOffer(ctx context.Context, o *offered) error {
 		err = probe()
 	}
 	if errors.Is(err, rebuild.ErrMemory) { // another rebuild may be using the memory
-		err = dl.rebuilds.rebuildExclusively(ctx, o.Needs, probe)
+		err = dl.rebuilds.exclusively(ctx, o.Needs, probe)
 	}
 	if errors.Is(err, rebuild.ErrMemory) && dl.rebuilds.begun.has(c) {
 		return nil // the delta waits for memory
@@ -110,16 +110,16 @@ func (dl *deltas) checkOffer(ctx context.Context, o *offered) error {
 	return err
 }
 
-// askForDelta waits until a node has a delta, and returns the address of that node with its answer. All machines of
+// askNodes waits until a node has a delta, and returns the address of that node with its answer. All machines of
 // a region ask the same node about a file, so that each delta is made once.
-func (dl *deltas) askForDelta(ctx context.Context, d *download, req *deltaproto.Request) (addr string, a deltaproto.Answer, err error) {
+func (dl *deltas) askNodes(ctx context.Context, d *download, req *deltaproto.Request) (addr string, a deltaproto.Answer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, makeTime+makeTimePerMB*time.Duration(req.Result.Size>>20))
 	defer cancel()
 	addrs := maps.Collect(dl.reach.usableNodes())
 	err = dl.reach.errNoNode()
 	for _, id := range plan.Ranked(req.Result.SHA256, slices.Collect(maps.Keys(addrs))) {
 		addr = addrs[id]
-		a, err = dl.awaitDelta(ctx, d, addr, req)
+		a, err = dl.await(ctx, d, addr, req)
 		if err == nil || ctx.Err() != nil || !isInterruption(err) {
 			break
 		}
@@ -139,11 +139,11 @@ func (dl *deltas) askForDelta(ctx context.Context, d *download, req *deltaproto.
 	return addr, a, err
 }
 
-// awaitDelta asks one node for a delta, at most once a second, until the node has finished making the delta.
-func (dl *deltas) awaitDelta(ctx context.Context, d *download, addr string, req *deltaproto.Request) (deltaproto.Answer, error) {
+// await asks one node for a delta, at most once a second, until the node has finished making the delta.
+func (dl *deltas) await(ctx context.Context, d *download, addr string, req *deltaproto.Request) (deltaproto.Answer, error) {
 	for {
 		next := time.Now().Add(time.Second) // limits the request rate if the node answers at once
-		a, err := dl.postDelta(ctx, d, addr, req)
+		a, err := dl.post(ctx, d, addr, req)
 		if err != nil || a.Outcome != deltaproto.Pending {
 			return a, err
 		}
@@ -151,8 +151,8 @@ func (dl *deltas) awaitDelta(ctx context.Context, d *download, addr string, req 
 	}
 }
 
-// postDelta sends one request for a delta to a node, when it is this request's turn on the link.
-func (dl *deltas) postDelta(ctx context.Context, d *download, addr string, req *deltaproto.Request) (a deltaproto.Answer, err error) {
+// post sends one request for a delta to a node, when it is this request's turn on the link.
+func (dl *deltas) post(ctx context.Context, d *download, addr string, req *deltaproto.Request) (a deltaproto.Answer, err error) {
 	done, err := dl.reach.requestLimiter(meter.OfContent(req.Result.Restricted()), offerRequest(req.Result))(ctx)
 	if err != nil {
 		return a, err

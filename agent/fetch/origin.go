@@ -85,10 +85,10 @@ func (f *Fetcher) fromOrigin(ctx context.Context, d *download, file File, origin
 	if origin.Private {
 		cost.Name += " " + f.cfg.ID // the site pays for each machine
 	} else {
-		s := f.elections.runElection(ctx, d, f.neighbours.surveyWithoutNodes, c, true, f.cache.verifyAndAdd(ctx, c, p))
+		s := f.elections.run(ctx, d, f.neighbours.surveyWithoutNodes, c, true, f.cache.verifyAndAdd(ctx, c, p))
 		defer f.elections.roles.Delete(c.SHA256)
 		if s.role == roleLends {
-			f.usage.recordUsage(file.purpose(), api.MirrorUsage{Contents: 1, FromPeers: c.Size})
+			f.usage.record(file.purpose(), api.MirrorUsage{Contents: 1, FromPeers: c.Size})
 			f.cfg.Swarm.NoteFile(ctx, c.SHA256, c.Size, 0)
 			return Source{Neighbour, s.holder}, nil
 		}
@@ -103,7 +103,7 @@ func (f *Fetcher) fromOrigin(ctx context.Context, d *download, file File, origin
 	if !origin.Private {
 		f.cfg.Swarm.NoteFile(ctx, c.SHA256, c.Size, c.Size)
 	}
-	f.usage.recordUsage(file.purpose(), api.MirrorUsage{Refused: 1})
+	f.usage.record(file.purpose(), api.MirrorUsage{Refused: 1})
 	f.usage.countUpstream(file.purpose(), c.Size)
 	return Source{Kind: Upstream}, nil
 }

@@ -109,7 +109,7 @@ func (p *payload) urgent() (urgent bool) {
 
 // stickHelps reports whether a USB stick has brought the payload, or an earlier version that is a better base for a delta.
 func (p *payload) stickHelps(ctx context.Context) bool {
-	if p.sticks.isOnStick(ctx, fileOf(p.Target)) {
+	if p.sticks.has(ctx, fileOf(p.Target)) {
 		return true
 	}
 	_, _, isBase := p.stickBase(ctx, p.Target, p.Installed)
@@ -252,7 +252,7 @@ func (p *payload) letDeltaNeighboursGoFirst(ctx context.Context) {
 		return
 	}
 	p.job.setPhase(api.PhaseDownloading)
-	p.neighbours.awaitDeltaNeighbours(ctx, p.Target.Custom.Name, p.Target.Custom.Version)
+	p.neighbours.awaitLeaders(ctx, p.Target.Custom.Name, p.Target.Custom.Version)
 }
 
 // fromNode downloads the whole payload from the swarm, in which nodes and other agents share it.

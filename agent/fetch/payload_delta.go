@@ -101,7 +101,7 @@ func (p *payload) downloadDelta(ctx context.Context, d trust.Target, cur *versio
 		return p.rebuildPayload(ctx, base, patch, how, needs)
 	})
 	if ctx.Err() == nil && err != nil {
-		p.rebuilds.abandonRebuild(result)
+		p.rebuilds.abandon(result)
 	}
 	if err != nil {
 		return fmt.Errorf("apply delta from %s: %w", cur.Version, err)
@@ -115,7 +115,7 @@ func (f *Fetcher) rebuildPayload(ctx context.Context, base io.ReaderAt, patch io
 	if needs.Scratch == 0 { // a plain patch is quick, and must not wait behind the slow rebuild of a kernel
 		return f.payloads.applyDelta(ctx, base, patch, how, "")
 	}
-	return f.rebuilds.rebuildExclusively(ctx, needs, func() error {
+	return f.rebuilds.exclusively(ctx, needs, func() error {
 		result := api.Content{SHA256: how.SHA256, Size: how.Length}
 		return f.rebuilds.interrupted.resume(ctx, result, func(pieces string) error {
 			return f.payloads.applyDelta(ctx, base, patch, how, pieces)
@@ -174,5 +174,5 @@ func (p *payload) siteGetsWhole(ctx context.Context, target, delta trust.Target)
 		return false
 	}
 	length, sum := target.Content()
-	return p.neighbours.neighbourGetsWhole(ctx, api.Content{SHA256: sum, Size: length}) || p.cfg.Payloads.InSite(ctx, target.Custom.InfoHash)
+	return p.neighbours.oneGetsWhole(ctx, api.Content{SHA256: sum, Size: length}) || p.cfg.Payloads.InSite(ctx, target.Custom.InfoHash)
 }

@@ -97,12 +97,12 @@ func TestRebuildOfAPayloadContinues(t *testing.T) {
 func TestAbandonedRebuildLeavesThePiecesOfARunningOne(t *testing.T) {
 	f, c := offlineFetcher(t), api.Content{SHA256: strings.Repeat("a", 64)}
 	var pieces string
-	require.NoError(t, f.rebuilds.rebuildExclusively(t.Context(), rebuild.Needs{}, func() error {
+	require.NoError(t, f.rebuilds.exclusively(t.Context(), rebuild.Needs{}, func() error {
 		pieces = f.rebuilds.interrupted.begin(c)
-		f.rebuilds.abandonRebuild(c)
+		f.rebuilds.abandon(c)
 		return nil
 	}))
 	require.DirExists(t, pieces)
-	f.rebuilds.abandonRebuild(c)
+	f.rebuilds.abandon(c)
 	require.NoDirExists(t, pieces)
 }

@@ -24,7 +24,7 @@ func fileOf(target trust.Target) api.Content {
 // an error only if the disk fails.
 func (p *payload) copyImported(ctx context.Context, target trust.Target) (ok bool, err error) {
 	defer p.job.markLinkUnused()()
-	ok = p.sticks.copyFromStick(ctx, fileOf(target), func(from io.Reader) error {
+	ok = p.sticks.copyFile(ctx, fileOf(target), func(from io.Reader) error {
 		p.job.setPhase(api.PhaseDownloading)
 		err = p.storePublished(target, from)
 		return err
@@ -52,7 +52,7 @@ func (p *payload) storePublished(target trust.Target, from io.Reader) error {
 // target for which a signed delta exists, and that delta. ok is false unless the delta needs fewer bytes than the rest of the
 // whole payload. Any goroutine may call stickBase.
 func (p *payload) stickBase(ctx context.Context, target trust.Target, cur *versions.Record) (base, delta trust.Target, ok bool) {
-	if target.Length <= api.SmallContent || !p.sticks.siteHasImports(ctx) {
+	if target.Length <= api.SmallContent || !p.sticks.anyInSite(ctx) {
 		return base, delta, false
 	}
 	name := target.Custom.Name
@@ -64,7 +64,7 @@ func (p *payload) stickBase(ctx context.Context, target trust.Target, cur *versi
 	slices.SortFunc(between, func(a, b string) int { return versionOrder(b, a) })
 	for _, version := range between[:min(len(between), maxStickBases)] {
 		base, err := p.cfg.Targets.Target(ctx, api.TargetPath(name, version))
-		if err != nil || !p.sticks.isOnStick(ctx, fileOf(base)) {
+		if err != nil || !p.sticks.has(ctx, fileOf(base)) {
 			continue
 		}
 		_, sum := base.Content()

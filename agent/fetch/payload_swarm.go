@@ -43,7 +43,7 @@ func (p *payload) fromSwarm(ctx context.Context, target trust.Target) error {
 		Name:     hash,
 		Missing:  func() int64 { return max(0, p.missingBytes(target)) },
 		InSite:   func(ctx context.Context) bool { return p.cfg.Payloads.InSite(ctx, hash) },
-		Imported: func(ctx context.Context) bool { return p.sticks.isOnStick(ctx, fileOf(p.Target)) },
+		Imported: func(ctx context.Context) bool { return p.sticks.has(ctx, fileOf(p.Target)) },
 	}
 	p.job.locked(func() {
 		cost.Priority = p.job.terms.Priority

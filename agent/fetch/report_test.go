@@ -16,10 +16,10 @@ import (
 func TestNewCountsAreReportedAfterARest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		us, sent := &usage{jobs: &jobs{}, log: hclog.NewNullLogger()}, make(chan api.MirrorUsage, 10)
-		go us.reportUsage(t.Context(), func(_ context.Context, u api.MirrorUsage) error { sent <- u; return nil })
+		go us.report(t.Context(), func(_ context.Context, u api.MirrorUsage) error { sent <- u; return nil })
 		time.Sleep(time.Hour)
 		for range 3 {
-			us.recordUsage(meter.Packages, api.MirrorUsage{Saved: 1})
+			us.record(meter.Packages, api.MirrorUsage{Saved: 1})
 			time.Sleep(time.Second)
 		}
 		time.Sleep(reportInterval)

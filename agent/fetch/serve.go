@@ -48,9 +48,9 @@ func CommandSocket(dataDir string) string {
 // Run serves package managers on the local sockets until ctx ends.
 func (f *Fetcher) Run(ctx context.Context) error {
 	go f.cache.store.Run(ctx)
-	go f.sticks.maintainImports(ctx)
+	go f.sticks.maintain(ctx)
 	go f.rebuilds.expireInterrupted(ctx)
-	go f.usage.reportUsage(ctx, f.sendUsage)
+	go f.usage.report(ctx, f.sendUsage)
 	var servers sync.WaitGroup
 	servers.Go(func() { f.serve(ctx, f.forCommands, f.routes(true)) })
 	servers.Go(func() { f.serve(ctx, f.listen(ctx, Socket(f.cfg.DataDir)), f.routes(false)) })
@@ -87,7 +87,7 @@ func (f *Fetcher) routes(forCommand bool) http.Handler {
 		f.fromRepository(w, r, localDownload(forCommand, File{}))
 	})
 	mux.HandleFunc("POST "+local.PathFetched, jsonHandler(f.countDirectDownload))
-	f.sticks.addLocalImportRoutes(mux)
+	f.sticks.addLocalRoutes(mux)
 	return mux
 }
 
@@ -141,7 +141,7 @@ func (f *Fetcher) requestContent(w http.ResponseWriter, r *http.Request, forComm
 	file.Origin = f.webOrigin(c)
 	state, err := f.startOrJoin(ctx, localDownload(forCommand, file), file)
 	if err != nil && r.Context().Err() == nil && c.List == nil && !errors.Is(err, contentstore.ErrHeld) {
-		f.usage.recordUsage(meter.Packages, api.MirrorUsage{Refused: 1})
+		f.usage.record(meter.Packages, api.MirrorUsage{Refused: 1})
 	}
 	writeJSON(w, state, err)
 }

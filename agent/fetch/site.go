@@ -50,7 +50,7 @@ const (
 func (us *usage) recordNoDelta(ctx context.Context, c api.Content, why error) {
 	telemetry.For(ctx, us.log).Info(telemetry.MessageWholeFile, "name", contentstore.ItemOf(c).Name, telemetry.KeyError, why)
 	us.meter.CameWhole(NoDelta(why))
-	us.recordUsage(meter.OfContent(c.Restricted()), api.MirrorUsage{NoDelta: NoDelta(why)})
+	us.record(meter.OfContent(c.Restricted()), api.MirrorUsage{NoDelta: NoDelta(why)})
 }
 
 // elections chooses with the neighbours which machine gets a file for the whole site, and copies the file from that machine.
@@ -71,13 +71,13 @@ type elections struct {
 // If the survey names no holder, e.roles tells the neighbours what this machine does next: roleRebuilds if able is true, and
 // otherwise possibly roleAsks (it fetches the whole file). The caller must delete that entry from e.roles.
 func (e *elections) electRebuilder(ctx context.Context, d *download, c api.Content, able bool, take func(io.Reader) error) survey {
-	return e.runElection(ctx, d, e.neighbours.survey, c, able, take)
+	return e.run(ctx, d, e.neighbours.survey, c, able, take)
 }
 
-// runElection agrees with the neighbours on which machine gets a file for the whole site. able says whether this machine is a
+// run agrees with the neighbours on which machine gets a file for the whole site. able says whether this machine is a
 // candidate. The function keeps querying the neighbours with ask. It stops when this machine is elected, when take has received a
 // neighbour's copy, or when no neighbour is going to have a copy.
-func (e *elections) runElection(ctx context.Context, d *download, ask func(context.Context, api.Content, []string) survey, c api.Content, able bool, take func(io.Reader) error) (s survey) {
+func (e *elections) run(ctx context.Context, d *download, ask func(context.Context, api.Content, []string) survey, c api.Content, able bool, take func(io.Reader) error) (s survey) {
 	var skip []string
 	offers := able
 	offersEnd := time.Now().Add(offerTime)
@@ -175,7 +175,7 @@ func (n *neighbours) receiveFrom(ctx context.Context, addr, path string, size in
 	defer cancel(nil)
 	watch := time.AfterFunc(lendPatience, func() { cancel(contentstore.ErrStalled) })
 	defer watch.Stop()
-	return n.neighbourClient(addr).Download(ctx, path, func(body io.Reader, _ int64) error {
+	return n.client(addr).Download(ctx, path, func(body io.Reader, _ int64) error {
 		return take(io.TeeReader(io.LimitReader(body, size+1), timeoutResetter{watch}))
 	})
 }

@@ -88,9 +88,9 @@ func (i *importers) list() []string {
 	return slices.Sorted(maps.Keys(i.ids))
 }
 
-// addNeighbourImportRoutes adds the routes at which neighbours get the files that this machine has imported from a USB stick. They check no
+// addNeighbourRoutes adds the routes at which neighbours get the files that this machine has imported from a USB stick. They check no
 // permission, because every machine may have those files.
-func (s *sticks) addNeighbourImportRoutes(mux *http.ServeMux) {
+func (s *sticks) addNeighbourRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("GET "+local.PathImports, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, !s.imported.Empty(), nil) })
 	mux.HandleFunc("POST "+local.PathImports, func(w http.ResponseWriter, r *http.Request) {
 		caller, err := pki.IdentityOf(*r.TLS)
@@ -127,14 +127,14 @@ func (s *sticks) wakeAfterImport() {
 
 var errImported = errors.New("a stick has brought the file")
 
-// announceImports tells all neighbours that this machine has imported files, and returns how many have answered.
-func (s *sticks) announceImports(ctx context.Context) int {
+// announce tells all neighbours that this machine has imported files, and returns how many have answered.
+func (s *sticks) announce(ctx context.Context) int {
 	var told atomic.Int32
 	var all errgroup.Group
 	all.SetLimit(maxNeighbours)
 	for _, addr := range s.neighbours.addrs(ctx) {
 		all.Go(func() error {
-			if s.neighbours.askNeighbour(ctx, addr, http.MethodPost, local.PathImports, struct{}{}, nil) == nil {
+			if s.neighbours.ask(ctx, addr, http.MethodPost, local.PathImports, struct{}{}, nil) == nil {
 				told.Add(1)
 			}
 			return nil
@@ -167,7 +167,7 @@ func (s *sticks) askForImports(ctx context.Context) {
 	for _, id := range slices.DeleteFunc(ids, func(id string) bool { return s.neighbours.isSkipped(addrs[id]) }) {
 		all.Go(func() {
 			var has bool
-			if s.neighbours.askNeighbour(ctx, addrs[id], http.MethodGet, local.PathImports, nil, &has) == nil {
+			if s.neighbours.ask(ctx, addrs[id], http.MethodGet, local.PathImports, nil, &has) == nil {
 				i.set(id, has)
 			}
 		})
@@ -187,15 +187,15 @@ func (s *sticks) neighboursWithImport(ctx context.Context, c api.Content) iter.S
 			if addr == "" || s.neighbours.isSkipped(addr) || s.failed.has(addr+c.SHA256) {
 				continue
 			}
-			if s.neighbours.askNeighbour(ctx, addr, http.MethodGet, local.PathImports+"/"+c.SHA256+"/size", nil, &size) == nil && size == c.Size && !yield(addr) {
+			if s.neighbours.ask(ctx, addr, http.MethodGet, local.PathImports+"/"+c.SHA256+"/size", nil, &size) == nil && size == c.Size && !yield(addr) {
 				return
 			}
 		}
 	}
 }
 
-// isOnStick reports whether a machine of the site has imported a file from a USB stick.
-func (s *sticks) isOnStick(ctx context.Context, c api.Content) bool {
+// has reports whether a machine of the site has imported a file from a USB stick.
+func (s *sticks) has(ctx context.Context, c api.Content) bool {
 	if s.imported.Size(c.SHA256) == c.Size && !s.failed.has(c.SHA256) {
 		return true
 	}
@@ -205,10 +205,10 @@ func (s *sticks) isOnStick(ctx context.Context, c api.Content) bool {
 	return false
 }
 
-// copyFromStick looks for a file among those that this machine or a neighbour has imported from a USB stick. It passes the file
+// copyFile looks for a file among those that this machine or a neighbour has imported from a USB stick. It passes the file
 // to take, which must verify the bytes, and reports whether take has succeeded. After a failure, that machine's copy is skipped
 // for a while.
-func (s *sticks) copyFromStick(ctx context.Context, c api.Content, take func(io.Reader) error) bool {
+func (s *sticks) copyFile(ctx context.Context, c api.Content, take func(io.Reader) error) bool {
 	took := func(addr string, err error) bool {
 		if err != nil && ctx.Err() == nil {
 			telemetry.For(ctx, s.log).Warn("imported file not used", "name", contentstore.ItemOf(c).Name, "sha256", c.SHA256, telemetry.KeyError, err)

@@ -59,7 +59,7 @@ func (s *sticks) siteBases(ctx context.Context) []imported.Base {
 		for _, id := range s.importers.list() {
 			var theirs []imported.Base
 			addr := s.neighbours.addrs(ctx)[id]
-			if addr != "" && !s.neighbours.isSkipped(addr) && s.neighbours.askNeighbour(ctx, addr, http.MethodGet, pathBases, nil, &theirs) == nil {
+			if addr != "" && !s.neighbours.isSkipped(addr) && s.neighbours.ask(ctx, addr, http.MethodGet, pathBases, nil, &theirs) == nil {
 				all = append(all, theirs...)
 			}
 		}
@@ -67,8 +67,8 @@ func (s *sticks) siteBases(ctx context.Context) []imported.Base {
 	})
 }
 
-// siteHasImports reports whether a machine of the site has imported files.
-func (s *sticks) siteHasImports(ctx context.Context) bool {
+// anyInSite reports whether a machine of the site has imported files.
+func (s *sticks) anyInSite(ctx context.Context) bool {
 	if !s.imported.Empty() {
 		return true
 	}
@@ -83,7 +83,7 @@ func (s *sticks) bestBase(ctx context.Context, c api.Content, own *base) *base {
 	if c.Restricted() {
 		b = s.importedLayer(s.siteBases(ctx), c, own)
 	}
-	if b == nil || b.file.Validate() != nil || !s.stickHas(ctx, b.file) {
+	if b == nil || b.file.Validate() != nil || !s.hasAndFits(ctx, b.file) {
 		return own
 	}
 	return b
@@ -148,7 +148,7 @@ func (s *sticks) importedLayer(bases []imported.Base, c api.Content, own *base) 
 // cacheImportedBase copies the base of a delta from the site's imported files into the cache. If the base is a package, the
 // function returns the name by which nodes know that package.
 func (s *sticks) cacheImportedBase(ctx context.Context, b *base) (name *pkgbase.Name, err error) {
-	if !s.cache.has(b.file) && !s.copyFromStick(ctx, b.file, func(r io.Reader) error { return s.cache.add(ctx, b.file, r) }) {
+	if !s.cache.has(b.file) && !s.copyFile(ctx, b.file, func(r io.Reader) error { return s.cache.add(ctx, b.file, r) }) {
 		return nil, ErrBaseChanged
 	}
 	if b.archive != nil {

@@ -29,7 +29,7 @@ const (
 func (s *sticks) endImport(ctx context.Context, carried local.Carried) (local.Imported, error) {
 	s.wakeAfterImport()
 	s.ownBases() // fill the cache now: neighbours would time out on the slow first read
-	done := local.Imported{Neighbours: s.announceImports(ctx)}
+	done := local.Imported{Neighbours: s.announce(ctx)}
 	if len(carried.Versions) == 0 {
 		return done, nil
 	}
@@ -71,7 +71,7 @@ func (s *sticks) addUsesOfNeighbours(ctx context.Context, carried local.Carried,
 		}
 		all.Go(func() error {
 			var theirs []string
-			_ = s.neighbours.askNeighbour(ctx, addr, http.MethodPost, pathUses, carried, &theirs) // without an answer, theirs stays empty
+			_ = s.neighbours.ask(ctx, addr, http.MethodPost, pathUses, carried, &theirs) // without an answer, theirs stays empty
 			mu.Lock()
 			defer mu.Unlock()
 			for i, status := range theirs[:min(len(theirs), len(statuses))] {
