@@ -95,9 +95,9 @@ func (c *cachedFile) stickHelps(ctx context.Context) bool {
 	return c.progress.Done() < c.file.Size/2 && c.sticks.bestBase(ctx, c.file.Content, c.file.base) != c.file.base
 }
 
-// fromLocalStore checks whether the file has reached the cache in another way since the download began. As the first source to be
+// fromCache checks whether the file has reached the cache in another way since the download began. As the first source to be
 // tried, it also resets what an earlier pass through the sources has found.
-func (c *cachedFile) fromLocalStore(context.Context) (Source, error) {
+func (c *cachedFile) fromCache(context.Context) (Source, error) {
 	c.inSite = siteState{}
 	c.nodeErr = nil
 	if c.cache.has(c.file.Content) {
@@ -115,9 +115,9 @@ func (c *cachedFile) fromStick(ctx context.Context) (Source, error) {
 	return Source{Kind: Stick}, nil
 }
 
-// fromNeighbour copies the file from another machine of the site. If no machine has the file, the machines agree on which of them
-// fetches a delta. Both steps are skipped if a node inside the site has the file.
-func (c *cachedFile) fromNeighbour(ctx context.Context) (Source, error) {
+// copyOrElectRebuilder copies the file from another machine of the site. If no machine has the file, the machines agree on
+// which of them fetches a delta. Both steps are skipped if a node inside the site has the file.
+func (c *cachedFile) copyOrElectRebuilder(ctx context.Context) (Source, error) {
 	content := c.file.Content
 	if c.file.secret || c.nodeInSiteHas(ctx, content) {
 		return tryNext, nil
@@ -201,9 +201,10 @@ func (c *cachedFile) fromDelta(ctx context.Context) (Source, error) {
 	return tryNext, nil
 }
 
-// fromLeader gets the file from a neighbour that fetches it for the whole site. If this machine could not rebuild the file from a
-// delta, another neighbour may rebuild it. Otherwise a small file comes from the neighbour that is responsible for fetching it.
-func (c *cachedFile) fromLeader(ctx context.Context) (Source, error) {
+// fromFetchingNeighbour gets the file from a neighbour that fetches it for the whole site. If this machine could not rebuild the
+// file from a delta, another neighbour may rebuild it. Otherwise a small file comes from the neighbour that is responsible for
+// fetching it.
+func (c *cachedFile) fromFetchingNeighbour(ctx context.Context) (Source, error) {
 	site := &c.inSite
 	if !site.askLeader {
 		return tryNext, nil
@@ -226,9 +227,9 @@ func (c *cachedFile) fromLeader(ctx context.Context) (Source, error) {
 	return c.copySmall(ctx, site.survey), nil
 }
 
-// fromNode downloads the whole file with the help of a node of the region, if the file fits into the site's data cap. After a
-// failure, the next source is tried only if a command needs the file.
-func (c *cachedFile) fromNode(ctx context.Context) (from Source, err error) {
+// fromNodeOrSwarm downloads the whole file from a node of the region, or with its help from the swarm, if the file fits into the
+// site's data cap. After a failure, the next source is tried only if a command needs the file.
+func (c *cachedFile) fromNodeOrSwarm(ctx context.Context) (from Source, err error) {
 	file := c.file
 	err = c.withinDataCap(ctx, nil, file.purpose(), c.costFromNode(file), func(ctx context.Context) error {
 		c.downloads.fromNodes.Store(file.SHA256, file.purpose())
@@ -252,9 +253,9 @@ func (c *cachedFile) fromNode(ctx context.Context) (from Source, err error) {
 	return tryNext, nil
 }
 
-// fromOutside gets a command's file from its origin server, or else from a node of another region. If both fail, it returns the
-// earlier error from this region's nodes, because that error tells operators what they can change.
-func (c *cachedFile) fromOutside(ctx context.Context) (Source, error) {
+// fromOriginOrOtherRegion gets a command's file from its origin server, or else from a node of another region. If both fail, it
+// returns the earlier error from this region's nodes, because that error tells operators what they can change.
+func (c *cachedFile) fromOriginOrOtherRegion(ctx context.Context) (Source, error) {
 	if c.file.isDelta { // a delta exists only on the node that has made it
 		return tryNext, c.nodeErr
 	}

@@ -49,21 +49,18 @@ func (l unpackedList) stickHelps(ctx context.Context) bool {
 	return l.sticks.has(ctx, l.file.list.Packed)
 }
 
-// fromLocalStore looks for the unpacked list in the cache. If the cache has the packed list, the function declines the download,
+// fromCache looks for the unpacked list in the cache. If the cache has the packed list, the function declines the download,
 // because the caller can unpack that list itself.
-func (l unpackedList) fromLocalStore(ctx context.Context) (Source, error) {
+func (l unpackedList) fromCache(ctx context.Context) (Source, error) {
 	if l.cache.has(l.file.list.Packed) {
 		return tryNext, contentstore.ErrDeclined
 	}
-	return l.cachedFile.fromLocalStore(ctx)
+	return l.cachedFile.fromCache(ctx)
 }
 
-// fromStick does nothing, because a stick carries only packed lists.
-func (unpackedList) fromStick(context.Context) (Source, error) { return tryNext, nil }
-
-// fromNeighbour copies the list from a neighbour that has it. Otherwise it agrees with the neighbours on whether this machine
+// copyOrElectRebuilder copies the list from a neighbour that has it. Otherwise it agrees with the neighbours on whether this machine
 // fetches the delta.
-func (l unpackedList) fromNeighbour(ctx context.Context) (from Source, _ error) {
+func (l unpackedList) copyOrElectRebuilder(ctx context.Context) (from Source, _ error) {
 	list := l.file.list
 	if list.Packed.Size >= deltaproto.LeastSize && l.cache.has(list.Base) {
 		l.inSite.whyWhole = l.rebuilds.checkDeltaPaysOff(0, 0, false) // on any link: a patch takes less time than the unpacking that it replaces

@@ -91,7 +91,7 @@ type payload struct {
 	download *download
 	record   versions.Record // says how the payload is stored
 
-	delta trust.Target     // the delta that fromNeighbour has chosen
+	delta trust.Target     // the delta that chooseDelta has chosen
 	base  *versions.Record // the base of that delta; nil if no delta is used
 }
 
@@ -116,9 +116,9 @@ func (p *payload) stickHelps(ctx context.Context) bool {
 	return isBase
 }
 
-// fromLocalStore copies the agent's own binary if that binary is the wanted payload. It does not look for an earlier download of
+// fromOwnBinary copies the agent's own binary if that binary is the wanted payload. It does not look for an earlier download of
 // the payload, because the swarm finds such a download by itself.
-func (p *payload) fromLocalStore(context.Context) (Source, error) {
+func (p *payload) fromOwnBinary(context.Context) (Source, error) {
 	if own := p.ownBinary(p.Target); own == nil || own.SHA256 != p.record.SHA256 {
 		return tryNext, nil
 	}
@@ -164,21 +164,26 @@ func (p *payload) recordCopyFromSite() {
 	p.record = markAsCopy(p.record)
 }
 
-// fromNeighbour only decides whether this machine uses a delta. No delta is used if a neighbour has the whole payload or is
-// downloading it. The function copies nothing, because neighbours share payloads through the swarm.
-func (p *payload) fromNeighbour(ctx context.Context) (Source, error) {
+// stopIfLocalOnly returns ErrNeedsLink if the command must not use the site's link, which the later steps need.
+func (p *payload) stopIfLocalOnly(context.Context) (Source, error) {
 	if p.LocalOnly {
 		return tryNext, ErrNeedsLink
 	}
+	return tryNext, nil
+}
+
+// chooseDelta decides whether this machine uses a delta, and which one. No delta is used if a neighbour has the whole payload
+// or is downloading it, because the swarm then brings the payload from there.
+func (p *payload) chooseDelta(ctx context.Context) (Source, error) {
 	p.base = nil
-	if delta, base, ok := p.chooseDelta(ctx, p.Target, p.Installed); ok {
+	if delta, base, ok := p.findCheapestDelta(ctx, p.Target, p.Installed); ok {
 		p.delta = delta
 		p.base = base
 	}
 	return tryNext, context.Cause(ctx)
 }
 
-// fromDelta downloads and applies the delta that fromNeighbour has chosen. If the delta fails, it is removed and the next
+// fromDelta downloads and applies the delta that chooseDelta has chosen. If the delta fails, it is removed and the next
 // source is tried, unless a lost link is the cause.
 func (p *payload) fromDelta(ctx context.Context) (Source, error) {
 	if p.base == nil {
@@ -218,10 +223,10 @@ func (p *payload) failedByOutage(err error) (waits bool) {
 	return waits && install.ClassOf(err) == api.ErrorNetwork
 }
 
-// fromLeader waits for a neighbour that can rebuild the payload from a delta, and then copies the result from that neighbour. A
-// direct copy is needed because swarms carry only the compressed payload, not the rebuilt one. An urgent command skips this
-// source.
-func (p *payload) fromLeader(ctx context.Context) (Source, error) {
+// fromRebuildingNeighbour waits for a neighbour that can rebuild the payload from a delta, and then copies the result from
+// that neighbour. A direct copy is needed because swarms carry only the compressed payload, not the rebuilt one. An urgent
+// command skips this source.
+func (p *payload) fromRebuildingNeighbour(ctx context.Context) (Source, error) {
 	p.letDeltaNeighboursGoFirst(ctx)
 	if p.Target.Length <= api.SmallContent || p.urgent() || ctx.Err() != nil {
 		return tryNext, context.Cause(ctx)
@@ -255,16 +260,14 @@ func (p *payload) letDeltaNeighboursGoFirst(ctx context.Context) {
 	p.neighbours.awaitLeaders(ctx, p.Target.Custom.Name, p.Target.Custom.Version)
 }
 
-// fromNode downloads the whole payload from the swarm, in which nodes and other agents share it.
-func (p *payload) fromNode(ctx context.Context) (Source, error) {
-	if err := p.fromSwarm(ctx, p.Target); err != nil {
+// fromSwarm downloads the whole payload from the swarm, in which nodes and other agents share it. A machine that is alone
+// and distant gets a small patch set from its node instead.
+func (p *payload) fromSwarm(ctx context.Context) (Source, error) {
+	if err := p.downloadWithinDataCap(ctx, p.Target); err != nil {
 		return tryNext, err
 	}
 	return Source{Kind: Node}, nil
 }
-
-// fromOutside does nothing: a payload has no origin, and the swarm already includes other regions.
-func (*payload) fromOutside(context.Context) (Source, error) { return tryNext, nil }
 
 // recordOf describes a signed target as a version whose payload is in the swarm's store.
 func recordOf(target trust.Target) versions.Record {

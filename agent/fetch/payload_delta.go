@@ -79,7 +79,7 @@ func (p *payload) downloadDelta(ctx context.Context, d trust.Target, cur *versio
 		return fmt.Errorf("%w: read version %s: %w", ErrBaseChanged, cur.Version, err)
 	}
 	defer done()
-	if err := p.fromSwarm(ctx, d); err != nil {
+	if err := p.downloadWithinDataCap(ctx, d); err != nil {
 		return err
 	}
 	defer p.job.markLinkUnused()()

@@ -92,9 +92,9 @@ func (p *payload) missingBytes(target trust.Target) int64 {
 	return target.Length - p.cfg.Payloads.Stored(target.Custom.InfoHash)
 }
 
-// chooseDelta returns the delta to target that needs the fewest bytes on the link, and the delta's base. The base is the
-// installed version, or a version that was imported from a USB stick.
-func (p *payload) chooseDelta(ctx context.Context, target trust.Target, cur *versions.Record) (trust.Target, *versions.Record, bool) {
+// findCheapestDelta returns the delta to target that needs the fewest bytes on the link, and the delta's base. The base is
+// the installed version, or a version that was imported from a USB stick.
+func (p *payload) findCheapestDelta(ctx context.Context, target trust.Target, cur *versions.Record) (trust.Target, *versions.Record, bool) {
 	own, local, found := p.findLocalDelta(ctx, target, cur)
 	base, delta, imported := p.stickBase(ctx, target, cur)
 	if imported && (!found || p.missingBytes(delta) < p.missingBytes(own)) && !p.cfg.Payloads.InSite(ctx, target.Custom.InfoHash) {

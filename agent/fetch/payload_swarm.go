@@ -35,8 +35,8 @@ type Payloads interface {
 	Retain(keep []string) error
 }
 
-// fromSwarm downloads a payload or a delta into the swarm's store, if it fits into the site's data cap.
-func (p *payload) fromSwarm(ctx context.Context, target trust.Target) error {
+// downloadWithinDataCap downloads a payload or a delta into the swarm's store, if it fits into the site's data cap.
+func (p *payload) downloadWithinDataCap(ctx context.Context, target trust.Target) error {
 	p.job.setPhase(api.PhaseDownloading)
 	hash := target.Custom.InfoHash
 	cost := link.Download{

@@ -40,34 +40,56 @@ func (s Source) String() string { return cmp.Or(s.ID, sourceNames[s.Kind]) }
 // tryNext is the result of a step that has not got the file, so that the next source is tried.
 var tryNext Source
 
-// wantedFile is a file that the agent is getting: a payload, or a package, list or layer for the cache. Each "from" method
-// tries one source, and stores the file if that has it. Otherwise it returns tryNext, or an error that ends the download.
+// step tries one source, and stores the file if that has it. Otherwise it returns tryNext, or an error that ends the download.
+// A step may also decide something for the steps after it.
+type step func(context.Context) (Source, error)
+
+// wantedFile is a file that the agent is getting: a payload, or a package, list or layer for the cache.
 type wantedFile interface {
-	fromLocalStore(context.Context) (Source, error)
-	fromStick(context.Context) (Source, error)
-	// fromNeighbour asks the site's other machines, and decides with them whether this machine gets a delta.
-	fromNeighbour(context.Context) (Source, error)
-	fromDelta(context.Context) (Source, error)
-	// fromLeader waits for a neighbour that is better placed to download the file, and copies it from there.
-	fromLeader(context.Context) (Source, error)
-	fromNode(context.Context) (Source, error)
-	// fromOutside tries the sources outside the region: the origin, and then the nodes of other regions.
-	fromOutside(context.Context) (Source, error)
+	// steps lists the sources of the file, the cheapest first. No other function knows that order.
+	steps() []step
 	// stickHelps reports whether the site has imported the file, or a better base for a delta to it.
 	stickHelps(context.Context) bool
 }
 
-// fromFirstSource tries the sources of a file in order, the cheapest first. No other function knows that order.
+// steps implements wantedFile. A payload has no origin, and its swarm includes neighbours, nodes and other regions.
+func (p *payload) steps() []step {
+	return []step{
+		p.fromOwnBinary,
+		p.fromStick,
+		p.stopIfLocalOnly,
+		p.chooseDelta,
+		p.fromDelta,
+		p.fromRebuildingNeighbour,
+		p.fromSwarm,
+	}
+}
+
+// steps implements wantedFile.
+func (c *cachedFile) steps() []step {
+	return []step{
+		c.fromCache,
+		c.fromStick,
+		c.copyOrElectRebuilder,
+		c.fromDelta,
+		c.fromFetchingNeighbour,
+		c.fromNodeOrSwarm,
+		c.fromOriginOrOtherRegion,
+	}
+}
+
+// steps implements wantedFile. Sticks, nodes and origins have only the packed list.
+func (l unpackedList) steps() []step {
+	return []step{
+		l.fromCache,
+		l.copyOrElectRebuilder,
+		l.fromDelta,
+	}
+}
+
+// fromFirstSource takes the steps of a file in order, until one of them has got the file or fails.
 func fromFirstSource(ctx context.Context, file wantedFile) (Source, error) {
-	for _, try := range []func(context.Context) (Source, error){
-		file.fromLocalStore,
-		file.fromStick,
-		file.fromNeighbour,
-		file.fromDelta,
-		file.fromLeader,
-		file.fromNode,
-		file.fromOutside,
-	} {
+	for _, try := range file.steps() {
 		from, err := try(ctx)
 		if from != tryNext || err != nil {
 			return from, err
