@@ -16,54 +16,6 @@ import (
 	"redflag/p2p/contentstore"
 )
 
-// highestPriority returns the highest priority among the jobs that need files for purpose (packages or images). Without such a
-// job it returns link.Normal and false.
-func (js *jobs) highestPriority(purpose meter.Purpose) (link.Priority, bool) {
-	var scans, others []link.Priority
-	js.each(nil, purpose, func(j *Job) {
-		if j.cmd.Kind == api.KindScan {
-			scans = append(scans, j.terms.Priority)
-		} else {
-			others = append(others, j.terms.Priority)
-		}
-	})
-	switch {
-	case len(scans) > 0 && len(others) > 0: // an urgent scan must not take a patch set past the data cap
-		return max(link.Normal, slices.Max(others)), true
-	case len(scans) > 0:
-		return slices.Max(scans), true
-	case len(others) > 0:
-		return slices.Max(others), true
-	}
-	return link.Normal, false
-}
-
-// priority returns the priority with which a package or an image competes for the site's data cap.
-func (js *jobs) priority(purpose meter.Purpose) link.Priority {
-	p, hasJob := js.highestPriority(purpose)
-	if !hasJob && purpose == meter.Images { // an engine would go to the registry, where nothing is shared or counted
-		return link.Urgent
-	}
-	return p
-}
-
-// postpone stops the commands whose download does not fit into the monthly data cap, and returns the error to show to a package
-// manager. An urgent command goes on, and only records that it exceeds the cap. The parameter owner selects the affected job. If
-// owner is nil, all jobs that need files for purpose are affected.
-func (js *jobs) postpone(owner *Job, purpose meter.Purpose, held *link.OverDataCapError) error {
-	js.each(owner, purpose, func(j *Job) {
-		switch {
-		case j.cmd.Kind == api.KindScan: // a scan goes on, and reports the lists that it could not get
-		case j.terms.Priority == link.Urgent:
-			j.exceededCap = true
-		case j.overCap == nil && j.stopAttempt != nil && held.Download.Priority != link.Urgent:
-			j.overCap = held
-			j.stopAttempt(ErrPostponed)
-		}
-	})
-	return fmt.Errorf("%w: %w", contentstore.ErrHeld, held)
-}
-
 // withinDataCap calls fetch if a download fits into the site's monthly data cap, and interrupts fetch if the cap is used up
 // meanwhile. When the cap stops the download, the job given as owner is postponed. If owner is nil, all jobs that need files for
 // purpose are postponed.
@@ -104,13 +56,6 @@ type Needed struct {
 // Package describes a package of a patch set as a needed file. request adds the installed version of the package.
 func Package(p api.PatchPackage, request func(api.PatchPackage) local.Request) Needed {
 	return Needed{p.Content, func(context.Context) File { return requestedFile(request(p)) }}
-}
-
-// haveInSwarm reports whether a neighbour has a large file or is downloading it. In that case the file already counts against
-// the site's data cap.
-func (n *neighbours) haveInSwarm(ctx context.Context, c api.Content) bool {
-	s := n.survey(ctx, c, nil)
-	return s.holder != "" && s.role == ""
 }
 
 // Afford checks that all files together fit into the site's data cap, because downloading only some of them would waste the cap.
@@ -199,11 +144,6 @@ func (f *Fetcher) totalCost(purpose meter.Purpose, files []Needed, sizes []int64
 			return !slices.ContainsFunc(files, func(file Needed) bool { return !f.siteHas(ctx, file.Content) })
 		},
 	}
-}
-
-// hasAndFits reports whether an imported USB stick has a file, and the cache has room for it.
-func (s *sticks) hasAndFits(ctx context.Context, c api.Content) bool {
-	return c.Size <= min(s.cache.capacity(), s.cache.free()) && s.has(ctx, c)
 }
 
 // nodeInSiteHas reports whether the agent's node is inside the site and has a file.

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os/exec"
-	"path/filepath"
 	"slices"
 
 	"github.com/hashicorp/go-hclog"
@@ -21,42 +19,6 @@ import (
 	"redflag/internal/net/meter"
 	"redflag/p2p/contentstore"
 )
-
-// Why a file is fetched whole.
-var (
-	errOff       = fmt.Errorf("%s is %s", api.SettingAgentDeltas, api.DeltasNever)
-	errFastLink  = errors.New("the link is quicker than a rebuild")
-	errNoBase    = errors.New("the nodes do not have the earlier version")
-	errEvicted   = fmt.Errorf("the earlier layer is not here; %s may be too small", api.SettingAgentMirror)
-	errNoLayer   = errors.New("no earlier image of the registry has a similar layer")
-	errNoGain    = errors.New("the delta is too large")
-	errUnable    = errors.New("this machine cannot rebuild the file")
-	errOvertaken = fmt.Errorf("%w before a neighbour has it", errUnable)
-)
-
-// ErrBaseChanged means that the machine no longer has the earlier version as it was.
-var ErrBaseChanged = errors.New("the earlier version is missing or changed")
-
-// NoDelta classifies the error that has prevented the use of a delta. The result counts one file under that reason.
-func NoDelta(err error) api.NoDelta {
-	switch {
-	case errors.Is(err, errOff):
-		return api.NoDelta{Off: 1}
-	case errors.Is(err, errFastLink):
-		return api.NoDelta{FastLink: 1}
-	case durable.DiskFailed(err): // includes disk errors while reading the earlier version
-		return api.NoDelta{Unable: 1}
-	case errors.Is(err, errNoBase), errors.Is(err, errEvicted), errors.Is(err, errNoLayer), errors.Is(err, ErrBaseChanged), errors.Is(err, pkgbase.ErrChanged):
-		return api.NoDelta{NoBase: 1}
-	case errors.Is(err, errNoGain):
-		return api.NoDelta{NoGain: 1}
-	case errors.Is(err, rebuild.ErrOtherBytes):
-		return api.NoDelta{Compressor: 1}
-	case errors.Is(err, errUnable), errors.Is(err, rebuild.ErrProgram), errors.Is(err, rebuild.ErrTooSlow), errors.Is(err, rebuild.ErrMemory):
-		return api.NoDelta{Unable: 1}
-	}
-	return api.NoDelta{Failed: 1}
-}
 
 // base is what this machine has of an earlier version of a file.
 type base struct {
@@ -84,46 +46,6 @@ type deltas struct {
 	log         hclog.Logger
 }
 
-// KeepBases tells the cache which files are likely bases of future deltas, so that it evicts them last.
-func (f *Fetcher) KeepBases(isBase func(sha256 string) bool) { f.cache.isBase.Store(&isBase) }
-
-// checkDeltaPaysOff returns an error unless it is worthwhile to rebuild a file from a delta. size is the file's size, and saving
-// is how many bytes the delta saves on the link. If program is true, the rebuild needs xz or zstd, so the memory for that program
-// is checked too.
-func (r *rebuilds) checkDeltaPaysOff(size, saving int64, program bool) error {
-	if err := r.checkWorthRebuilding(size, saving, program); err != nil || !program {
-		return err
-	}
-	return checkMemory(rebuild.LeastProgramMemory, r.memoryWhenIdle())
-}
-
-// checkWorthRebuilding returns an error unless the settings allow deltas, and a rebuild takes less time than the download that
-// it saves. program says that the rebuild needs xz or zstd. Memory is not checked.
-func (r *rebuilds) checkWorthRebuilding(size, saving int64, program bool) error {
-	perMB := rebuild.TimeWithTokens
-	if program {
-		perMB = rebuild.TimeWithProgram
-	}
-	choice := r.linkChoice()
-	switch {
-	case choice.Mode == api.DeltasNever:
-		return errOff
-	case !choice.Pays(size, saving, perMB):
-		return errFastLink
-	case !program:
-		return nil
-	}
-	if checkPrograms("xz") != nil && checkPrograms("zstd") != nil {
-		return fmt.Errorf("%w: it has neither xz nor zstd", errUnable)
-	}
-	return nil
-}
-
-// mustSaveBytes reports whether bytes on the site's link should be saved, even if downloads seem fast. That is so on a metered
-// link. It is also so if the agent uses a node inside the site that fetches on demand, because downloads from that node only show
-// the speed of the local network.
-func (r *rebuilds) mustSaveBytes() bool { return r.metered() || r.onDemand() }
-
 // checkMayRebuild returns an error unless this machine should ask for a delta from the base b to the file c: the delta must pay
 // off, and the base must be here.
 func (dl *deltas) checkMayRebuild(c api.Content, b *base) error {
@@ -144,43 +66,6 @@ func (dl *deltas) checkMayRebuild(c api.Content, b *base) error {
 	}
 	return nil
 }
-
-// memoryFor returns how many bytes of memory a rebuild takes at least. A node may offer a delta from a stored record that
-// only says which programs the rebuild needs. memoryFor returns an estimate in that case.
-func memoryFor(needs rebuild.Needs) int64 {
-	if needs.Memory == 0 && len(needs.Programs) > 0 {
-		return rebuild.ProgramMemory
-	}
-	return cmp.Or(needs.LeastMemory, needs.Memory)
-}
-
-// checkMemory returns rebuild.ErrMemory if a rebuild needs more bytes than the machine can spare.
-func checkMemory(needed, spare int64) error {
-	spare = max(spare, 0)
-	if needed > spare {
-		return fmt.Errorf("%w: the rebuild takes %s, and it can spare %s", rebuild.ErrMemory, api.Bytes(needed), api.Bytes(spare))
-	}
-	return nil
-}
-
-// checkPrograms returns an error unless each of the named programs is xz or zstd, and is installed.
-func checkPrograms(names ...string) error {
-	for _, name := range names {
-		known := name == "xz" || name == "zstd"
-		if _, err := exec.LookPath(name); !known || err != nil {
-			return fmt.Errorf("%w: it does not have the program %.20q", errUnable, name)
-		}
-	}
-	return nil
-}
-
-// exclusively is inTurn for work that never runs beside the rebuild whose turn it is.
-func (r *rebuilds) exclusively(ctx context.Context, needs rebuild.Needs, run func() error) error {
-	return r.inTurn(ctx, needs, false, func(bool) error { return run() })
-}
-
-// scratchPath returns the path of the temporary file that a rebuild uses.
-func (r *rebuilds) scratchPath() string { return filepath.Join(r.dir, "scratch") }
 
 // get requests a delta from the base b to the file c, and rebuilds c with that delta. Some deltas unpack a kernel image,
 // which can fail on this machine. After such a failure, get tries a simpler delta. The caller has reserved room for c.
@@ -278,11 +163,6 @@ func (dl *deltas) checkStillNeeded(ctx context.Context, c api.Content) error {
 	return dl.rebuilds.checkWorthRebuilding(c.Size, c.Size, true)
 }
 
-// isDeltaWrong reports whether a rebuild has failed because its delta is wrong, and not because of this machine.
-func isDeltaWrong(err error) bool {
-	return rebuild.Wrong(err) || errors.Is(err, contentstore.ErrCorrupt)
-}
-
 // checkCanApply returns an error unless this machine has the disk space and the programs for a delta, and the rebuild is worth
 // the bytes that it saves.
 func (dl *deltas) checkCanApply(c api.Content, a deltaproto.Answer, saving int64) error {
@@ -341,30 +221,4 @@ func (dl *deltas) applyToBase(ctx context.Context, req *deltaproto.Request, b *b
 		return fmt.Errorf("%w: %w", errUnable, err)
 	}
 	return err
-}
-
-// reserve makes room in the cache for the file c. If the cache has room for both c and its delta base b, reserve also protects b
-// from eviction. The caller must call release.
-func (ca *cache) reserve(c api.Content, b *base) (release func(), err error) {
-	if b != nil && b.installed == nil && b.file.SHA256 != "" {
-		if letGo, err := ca.store.Reserve(b.file.SHA256, 1); err == nil {
-			if release, err := ca.store.Reserve(c.SHA256, c.Size); err == nil {
-				return func() { release(); letGo() }, nil
-			}
-			letGo()
-		}
-	}
-	return ca.store.Reserve(c.SHA256, c.Size)
-}
-
-// progressWriter is a writer that reports each byte as the progress of a download.
-type progressWriter struct {
-	w io.Writer
-	p *contentstore.Progress
-}
-
-// Write implements io.Writer.
-func (c progressWriter) Write(b []byte) (int, error) {
-	c.p.Add(int64(len(b)))
-	return c.w.Write(b)
 }

@@ -3,7 +3,6 @@ package fetch
 import (
 	"bytes"
 	"context"
-	"os"
 
 	"redflag/api"
 	"redflag/internal/base/telemetry"
@@ -25,11 +24,6 @@ const (
 	// A connection that began later would lose packets while its window is small, and need minutes to recover.
 	directTurns = 2
 )
-
-// isAlone reports whether this machine is the only one of its site.
-func (n *neighbours) isAlone(ctx context.Context) bool {
-	return len(n.addrs(ctx)) == 0
-}
 
 // isAloneAndDistant reports whether this machine has no neighbour, and a long round trip to its node.
 func (f *Fetcher) isAloneAndDistant(ctx context.Context) bool {
@@ -61,15 +55,6 @@ func (f *Fetcher) bypassesSwarm(ctx context.Context, file File) bool {
 		return f.neighbours.isAlone(ctx)
 	}
 	return f.isAloneAndDistant(ctx)
-}
-
-// bytesInPart returns how many bytes of a file have arrived with HTTP.
-func (ca *cache) bytesInPart(c api.Content) int64 {
-	part, err := os.Stat(ca.store.PartOf(c))
-	if err != nil {
-		return 0
-	}
-	return part.Size()
 }
 
 // directSource is nodeSource for a file that bypasses the swarm. Such files have connections of their own, so that each

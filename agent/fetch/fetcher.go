@@ -5,8 +5,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -17,11 +15,9 @@ import (
 	"redflag/agent/host/versions"
 	"redflag/agent/journal"
 	"redflag/api"
-	"redflag/internal/base/backoff"
-	"redflag/internal/base/telemetry"
+	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/net/meter"
 	"redflag/internal/net/sockets"
-	"redflag/p2p"
 	"redflag/p2p/contentstore"
 )
 
@@ -150,11 +146,33 @@ func (f *Fetcher) Add(ctx context.Context, c api.Content, from io.Reader) error 
 	return f.cache.add(ctx, c, from)
 }
 
+// KeepBases tells the cache which files are likely bases of future deltas, so that it evicts them last.
+func (f *Fetcher) KeepBases(isBase func(sha256 string) bool) { f.cache.isBase.Store(&isBase) }
+
+// StopUnwanted ends the downloads of packages and images that no program is waiting for.
+func (f *Fetcher) StopUnwanted() { f.cache.fetches.StopUnwanted() }
+
 // WaitsForLink reports whether any running command needs files for purpose (packages or images) and would wait for a lost link.
 func (f *Fetcher) WaitsForLink(purpose meter.Purpose) bool { return f.jobs.waitsForLink(purpose) }
 
 // RecordPoll records whether the cluster has answered the agent's last poll. Downloads use that to recognise a lost link.
 func (f *Fetcher) RecordPoll(answered bool) { f.jobs.recordPoll(answered) }
+
+// HandlePoll measures the free memory again if the answer to a poll brings commands.
+func (f *Fetcher) HandlePoll(resp *api.PollResponse) {
+	if len(resp.Commands) > 0 { // reporting on the commands needs a full-size poll anyway
+		f.rebuilds.memoryWhenIdle()
+	}
+}
+
+// WantedForm returns the delta format that the agent reports to the nodes as its preference. It uses the last reading of the free
+// memory instead of measuring again, because each change of the preference makes the agent send a full-size poll.
+func (f *Fetcher) WantedForm() deltaproto.Form {
+	return f.rebuilds.formChoice(f.rebuilds.lastMemory()).Form()
+}
+
+// NewImports returns a channel that receives a value after a machine of the site has imported a USB stick. It is for one reader.
+func (f *Fetcher) NewImports() <-chan struct{} { return f.sticks.newImports }
 
 // HasPayload reports whether the downloaded payload of a version is still on the disk.
 func (f *Fetcher) HasPayload(r *versions.Record) bool { return f.payloads.has(r) }
@@ -194,89 +212,3 @@ func (f *Fetcher) purposeOf(infoHash string) meter.Purpose {
 	fetched, _ := f.downloads.fromNodes.Load(item.SHA256)
 	return meter.OfContent(item.Restricted || fetched == meter.Images)
 }
-
-// usage counts the files and bytes that reach the cache, for the jobs and for the reports to a node. It is safe for concurrent use.
-type usage struct {
-	jobs  *jobs
-	meter *meter.Meter // may be nil
-	log   hclog.Logger
-
-	received atomic.Int64   // the bytes of all packages and layers since the start
-	changed  backoff.Signal // reports a change of counts
-
-	mu     sync.Mutex      // guards counts
-	counts api.MirrorUsage // since the last report
-}
-
-// record adds the counts of a download to the next usage report, and to the job that the download was for.
-func (us *usage) record(purpose meter.Purpose, u api.MirrorUsage) {
-	bytes := u.FromPeers + u.FromNodes
-	us.received.Add(bytes)
-	us.jobs.addTransfer(purpose, api.Transfer{FromPeers: u.FromPeers, FromNodes: u.FromNodes, Total: bytes, Done: bytes, Saved: u.Saved, NoDelta: u.NoDelta})
-	us.mu.Lock()
-	defer us.mu.Unlock()
-	us.counts.Add(u)
-	us.changed.Notify()
-}
-
-// countUpstream adds bytes that have come from an upstream repository or a registry to the job that they were for.
-func (us *usage) countUpstream(purpose meter.Purpose, bytes int64) {
-	us.received.Add(bytes)
-	us.jobs.addTransfer(purpose, api.Transfer{Total: bytes, Done: bytes})
-}
-
-// report passes the cache's new counts of files and bytes to send, until ctx ends. If send fails, the counts are sent
-// together with the next new counts, so that an idle agent sends nothing.
-func (us *usage) report(ctx context.Context, send func(context.Context, api.MirrorUsage) error) {
-	var unsent api.MirrorUsage
-	for range backoff.Rounds(ctx, reportInterval, &us.changed) {
-		us.mu.Lock()
-		u := us.counts
-		us.counts = api.MirrorUsage{}
-		us.mu.Unlock()
-		if u == (api.MirrorUsage{}) {
-			continue
-		}
-		u.Add(unsent)
-		unsent = api.MirrorUsage{}
-		if err := send(ctx, u); err != nil {
-			us.log.Debug("counts not reported", telemetry.KeyError, err)
-			if api.CodeOf(err) != api.CodeIndeterminate {
-				unsent = u
-			}
-		}
-	}
-}
-
-// sendUsage reports the cache's counts to the best node of the region. It tries no second node: if only the first node's answer
-// was lost, the counts would be added twice.
-func (f *Fetcher) sendUsage(ctx context.Context, u api.MirrorUsage) error {
-	done, err := f.reach.requestLimiter(meter.Packages, shortRequest)(ctx)
-	if err != nil {
-		return err
-	}
-	defer done()
-	ctx, cancel := context.WithTimeout(ctx, max(nodes.CallTimeout, f.cfg.Swarm.Patience()))
-	defer cancel()
-	if nodes := f.cfg.Nodes.Sources(); len(nodes) > 0 {
-		return f.reach.nodeClient(nodes[0].Addr).Do(ctx, http.MethodPost, "/v1/mirror/usage", u, nil)
-	}
-	return api.Errorf(api.CodeUnavailable, "no node of region %s is known", f.cfg.Region)
-}
-
-// isSkipped reports whether the neighbour at addr is being skipped for a while because it was too slow.
-func (n *neighbours) isSkipped(addr string) bool { return n.slow.has(addr) }
-
-// storeSwarm adapts the agent's swarm to the interface that the cache needs.
-type storeSwarm struct{ *swarm.Swarm }
-
-// Fetch implements contentstore.Swarm.
-func (s storeSwarm) Fetch(ctx context.Context, spec p2p.FetchSpec, progress func(api.Transfer)) (api.Transfer, error) {
-	return s.FetchShared(ctx, spec, progress)
-}
-
-// Open implements contentstore.Swarm.
-func (s storeSwarm) Open(infoHash string) (io.ReadSeekCloser, error) { return s.Swarm.Open(infoHash) }
-
-// StopUnwanted ends the downloads of packages and images that no program is waiting for.
-func (f *Fetcher) StopUnwanted() { f.cache.fetches.StopUnwanted() }

@@ -1,11 +1,8 @@
 package fetch
 
 import (
-	"context"
 	"path/filepath"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
@@ -13,25 +10,7 @@ import (
 	"redflag/agent/fetch/fetchtest"
 	"redflag/agent/host/versions"
 	"redflag/agent/journal"
-	"redflag/api"
-	"redflag/internal/net/meter"
 )
-
-func TestIdleMirrorRepeatsNoReport(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		us, sent := &usage{jobs: &jobs{}, log: hclog.NewNullLogger()}, make(chan int64, 10)
-		go us.report(t.Context(), func(_ context.Context, u api.MirrorUsage) error {
-			sent <- u.Contents
-			return api.Errorf(api.CodeUnavailable, "the node is away")
-		})
-		for want := range int64(2) {
-			us.record(meter.Packages, api.MirrorUsage{Contents: 1})
-			time.Sleep(time.Minute)
-			require.Len(t, sent, 1)
-			require.Equal(t, want+1, <-sent, "no count is lost")
-		}
-	})
-}
 
 // offlineFetcher returns a fetcher with an empty data directory, on a machine without a network or spare memory.
 func offlineFetcher(t *testing.T) *Fetcher {

@@ -92,9 +92,3 @@ func (f *Fetcher) Open(ctx context.Context, file File) (io.ReadSeekCloser, error
 		}
 	}
 }
-
-// has reports whether the cache has a file.
-func (ca *cache) has(c api.Content) bool {
-	_, ok := ca.fetches.State(c)
-	return ok
-}

@@ -4,14 +4,10 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/agent/fetch/link"
-	"redflag/agent/host/versions"
-	"redflag/agent/journal"
 	"redflag/api"
 	"redflag/internal/net/meter"
 	"redflag/internal/wire/waits"
@@ -56,25 +52,6 @@ type Job struct {
 	phases      []PhaseStart            // of the running GetPayload
 	follows     bool                    // the job uses no delta, so no neighbour should wait for it
 	stickBase   string                  // the imported version that is the base of the job's delta
-}
-
-// jobs has the running jobs, and what the agent's polls have shown about the link. The other parts of a Fetcher ask it how
-// urgent a download is and whether it may wait. It is safe for concurrent use.
-type jobs struct {
-	versions    *versions.Store
-	journal     *journal.Journal
-	requestPoll func()
-
-	pauses sync.Map // has a *pause as key for each download that waits
-
-	// mu guards the fields below, and those of each Job that change. A queue calls for priorities while it holds its own
-	// lock, so no queue may be used under mu.
-	mu         sync.Mutex
-	all        []*Job    // the oldest first
-	pollFailed bool      // the last poll has reached no node
-	answeredAt time.Time // when the cluster last answered a poll
-	extraPoll  extraPoll
-	prefetched []string // "artifact version" of the last prefetch commands that have succeeded
 }
 
 // Begin starts the job that tracks a command's downloads. earlier has the bytes that a resumed command has already transferred.
@@ -125,6 +102,9 @@ func (j *Job) Transfer() (transfer api.Transfer) {
 	j.locked(func() { transfer = j.transfer })
 	return transfer
 }
+
+// setTransfer replaces the byte counts of a job.
+func (j *Job) setTransfer(transfer api.Transfer) { j.locked(func() { j.transfer = transfer }) }
 
 // Status is what a job is doing at one moment.
 type Status struct {
@@ -183,59 +163,4 @@ func (j *Job) owns(owner *Job, purpose meter.Purpose) bool {
 		return j.terms.Images
 	}
 	return j.terms.Packages
-}
-
-// each calls visit for each job to which a download belongs (see Job.owns), the oldest first, with the jobs locked.
-func (js *jobs) each(owner *Job, purpose meter.Purpose, visit func(*Job)) {
-	js.mu.Lock()
-	defer js.mu.Unlock()
-	for _, j := range js.all {
-		if j.owns(owner, purpose) {
-			visit(j)
-		}
-	}
-}
-
-// addTransfer adds the bytes of a downloaded package or layer to one job: the oldest job that is counting files for purpose. Each
-// byte thus counts only once.
-func (js *jobs) addTransfer(purpose meter.Purpose, bytes api.Transfer) {
-	added := false
-	js.each(nil, purpose, func(j *Job) {
-		if added || !j.terms.CountsBytes || j.getsPayload {
-			return
-		}
-		if j.knowsSize {
-			bytes.Total = 0
-			bytes.Done = 0
-		}
-		j.transfer.Add(bytes)
-		added = true
-	})
-}
-
-// waitsForLink reports whether any running command needs files for purpose (packages or images) and would wait for a lost link.
-func (js *jobs) waitsForLink(purpose meter.Purpose) (mayWaitForLink bool) {
-	js.each(nil, purpose, func(j *Job) { mayWaitForLink = mayWaitForLink || j.terms.WaitsForLink })
-	return mayWaitForLink
-}
-
-// recordPoll records whether the cluster has answered the agent's last poll. Downloads use that to recognise a lost link.
-func (js *jobs) recordPoll(answered bool) {
-	js.mu.Lock()
-	defer js.mu.Unlock()
-	js.pollFailed = !answered
-	if answered {
-		js.answeredAt = time.Now()
-		js.extraPoll.open = false
-	}
-}
-
-// lastAnswer returns when the cluster answered the last poll. It is zero if that poll has failed, or before the first one.
-func (js *jobs) lastAnswer() time.Time {
-	js.mu.Lock()
-	defer js.mu.Unlock()
-	if js.pollFailed {
-		return time.Time{}
-	}
-	return js.answeredAt
 }

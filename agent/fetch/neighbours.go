@@ -1,17 +1,15 @@
 package fetch
 
 import (
-	"cmp"
 	"context"
+	"io"
 	"iter"
 	"maps"
 	"net/http"
 	"slices"
-	"sync"
 	"time"
 
 	"redflag/api"
-	"redflag/internal/base/backoff"
 	"redflag/p2p/contentstore"
 	"redflag/p2p/plan"
 )
@@ -35,39 +33,6 @@ type neighbours struct {
 	addrs func(context.Context) map[string]string // returns their addresses by ID
 	http  *http.Client
 	slow  skipList // by address
-}
-
-// skipList has the sources that are left out for neighbourPause after a failure. Its zero value is ready, and safe for
-// concurrent use.
-type skipList struct {
-	mu    sync.Mutex // guards until
-	until map[string]time.Time
-}
-
-// add begins the pause of a source, and forgets the pauses that have ended.
-func (l *skipList) add(source string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.until == nil {
-		l.until = map[string]time.Time{}
-	}
-	now := time.Now()
-	maps.DeleteFunc(l.until, func(_ string, until time.Time) bool { return now.After(until) })
-	l.until[source] = now.Add(neighbourPause)
-}
-
-// remove ends the pause of a source.
-func (l *skipList) remove(source string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	delete(l.until, source)
-}
-
-// has reports whether a source is left out now.
-func (l *skipList) has(source string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return time.Now().Before(l.until[source])
 }
 
 // holding is the answer of a neighbour that has a file or is getting it. If Role is empty, it downloads or has downloaded the
@@ -95,43 +60,13 @@ type survey struct {
 	asking              bool // one has the role roleAsks
 }
 
-// copyFromChosenNeighbour copies a small file from the neighbour that has it. If no neighbour has the file, the function asks the
-// machine that is responsible for fetching it. All machines of the site derive that choice from the file's hash. The result is
-// tryNext if this machine is the responsible one, or if the copy fails.
-func (c *cachedFile) copyFromChosenNeighbour(ctx context.Context, s survey) Source {
-	id := cmp.Or(s.holder, plan.Keeper(c.file.SHA256, append(s.answering, c.cfg.ID)))
-	if c.file.Size > api.SmallContent || id == c.cfg.ID {
-		return tryNext
-	}
-	err := c.reach.retryOverLink(ctx, c.download, func(ctx context.Context) error {
-		err := c.pullFrom(ctx, s.addrs[id], c.file.Content, c.progress)
-		if isInterruption(err) && c.jobs.mayWaitForLink(c.download) {
-			_ = c.reach.checkLink(ctx) // wait only if this machine cannot reach a node either
-		}
-		return err
-	})
-	if err != nil {
-		return tryNext
-	}
-	c.countCopy(c.file.Size)
-	return Source{Neighbour, id}
+// isAlone reports whether this machine is the only one of its site.
+func (n *neighbours) isAlone(ctx context.Context) bool {
+	return len(n.addrs(ctx)) == 0
 }
 
-// pullFrom downloads a small file from a neighbour. The neighbour may first have to fetch the file itself. pullFrom gives up once
-// this machine has received no file at all for siteTime.
-func (f *Fetcher) pullFrom(ctx context.Context, addr string, c api.Content, p *contentstore.Progress) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	go func() {
-		for got := int64(-1); got != f.usage.received.Load() && ctx.Err() == nil; {
-			got = f.usage.received.Load()
-			backoff.Sleep(ctx, siteTime)
-		}
-		cancel(errUndelivered)
-	}()
-	_, err := f.cache.store.Pull(ctx, contentstore.Source{Client: f.neighbours.client(addr), Patience: f.cfg.Swarm.Patience}, c, p)
-	return err
-}
+// isSkipped reports whether the neighbour at addr is being skipped for a while because it was too slow.
+func (n *neighbours) isSkipped(addr string) bool { return n.slow.has(addr) }
 
 // client returns a client for the neighbour at an address.
 func (n *neighbours) client(addr string) *api.Client {
@@ -178,6 +113,13 @@ func (n *neighbours) haveWhole(ctx context.Context, c api.Content) bool {
 		}
 	}
 	return false
+}
+
+// haveInSwarm reports whether a neighbour has a large file or is downloading it. In that case the file already counts against
+// the site's data cap.
+func (n *neighbours) haveInSwarm(ctx context.Context, c api.Content) bool {
+	s := n.survey(ctx, c, nil)
+	return s.holder != "" && s.role == ""
 }
 
 // survey asks the neighbours, except for those in skip, whether they have a file or are getting it, and sums up their replies.
@@ -245,4 +187,28 @@ func (n *neighbours) ask(ctx context.Context, addr, method, path string, in, out
 		n.slow.add(addr)
 	}
 	return err
+}
+
+// receiveFrom requests a file from a neighbour, and passes the response to take. It gives up if nothing arrives for
+// lendPatience.
+func (n *neighbours) receiveFrom(ctx context.Context, addr, path string, size int64, take func(io.Reader) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	watch := time.AfterFunc(lendPatience, func() { cancel(contentstore.ErrStalled) })
+	defer watch.Stop()
+	return n.client(addr).Download(ctx, path, func(body io.Reader, _ int64) error {
+		return take(io.TeeReader(io.LimitReader(body, size+1), timeoutResetter{watch}))
+	})
+}
+
+// lendPatience is how long a neighbour may send nothing of a large file, which it may have to read first.
+const lendPatience = time.Minute
+
+// timeoutResetter is a writer that restarts a timeout at each write.
+type timeoutResetter struct{ timer *time.Timer }
+
+// Write implements io.Writer.
+func (r timeoutResetter) Write(b []byte) (int, error) {
+	r.timer.Reset(lendPatience)
+	return len(b), nil
 }

@@ -141,13 +141,3 @@ func (f *Fetcher) downloadFromOrigin(ctx context.Context, d *download, c api.Con
 
 // originTries is how often in a row an origin may fail without progress while the link works.
 const originTries = 2
-
-// waitIfLinkLost waits for the site's link to return if the link is lost and the download is for a command. It returns true only
-// if it has waited and the nodes answer again.
-func (r *reachability) waitIfLinkLost(ctx context.Context, d *download) bool {
-	if !r.jobs.mayWaitForLink(d) || r.checkLink(ctx) == nil {
-		return false
-	}
-	r.outage.forget() // the link may have failed after the nodes
-	return r.awaitLink(ctx, d) == nil
-}

@@ -3,7 +3,6 @@ package fetch
 import (
 	"context"
 	"errors"
-	"iter"
 	"net/http"
 
 	"redflag/api"
@@ -12,17 +11,6 @@ import (
 
 // A machine can get every file that any running node has. Normally a node of its own region fetches the file for it. If that
 // node has no room or cannot be reached, and the origin fails too, a command downloads the file from another region directly.
-
-// otherNodes returns clients of the nodes of other regions that are not silent, the best first.
-func (r *reachability) otherNodes(d *download) iter.Seq[*api.Client] {
-	return func(yield func(*api.Client) bool) {
-		for _, n := range r.nodes.Others() {
-			if r.silent.silentSince(n.Addr).IsZero() && !yield(r.nodeClientFor(d, n.Addr)) {
-				return
-			}
-		}
-	}
-}
 
 var errNoOtherRegion = errors.New("no node of another region has the file")
 
@@ -42,13 +30,6 @@ func (f *Fetcher) fromOtherRegion(ctx context.Context, d *download, file File, p
 		return Source{Kind: OtherRegion}, err
 	}
 	return tryNext, errNoOtherRegion
-}
-
-// nodeHas asks a node whether it has the whole of a file. No answer counts as no.
-func (r *reachability) nodeHas(ctx context.Context, node *api.Client, c api.Content) (has bool) {
-	ctx, watch := contentstore.WatchStall(ctx, r.patience)
-	defer watch.Stop()
-	return node.Do(ctx, http.MethodGet, contentstore.PathContents+"/"+c.SHA256+"/complete", nil, &has) == nil && has
 }
 
 // describeInOtherRegion asks the nodes of other regions, the nearest first, for the hash and size of an object of a registry.

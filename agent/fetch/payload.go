@@ -13,6 +13,7 @@ import (
 	"redflag/agent/host/versions"
 	"redflag/agent/install"
 	"redflag/api"
+	"redflag/internal/base/durable"
 	"redflag/internal/base/telemetry"
 	"redflag/internal/net/meter"
 	"redflag/trust"
@@ -267,6 +268,29 @@ func (p *payload) fromSwarm(ctx context.Context) (Source, error) {
 		return tryNext, err
 	}
 	return Source{Kind: Node}, nil
+}
+
+// storeCopy reads the uncompressed payload of target, verifies it against the signed hash, and stores it beside the rebuilt
+// payloads.
+func (p *payload) storeCopy(target trust.Target, from io.Reader) error {
+	length, sum := target.Content()
+	if err := p.protectFromCleanup(sum); err != nil {
+		return err
+	}
+	if err := p.makeRoom(target, 0); err != nil {
+		return err
+	}
+	path := p.payloads.path(sum)
+	if err := p.payloads.write(path+suffixPartial, func(w io.Writer) error { return trust.CopyVerified(w, from, length, sum) }); err != nil {
+		return err
+	}
+	return durable.Rename(path+suffixPartial, path)
+}
+
+// markAsCopy marks a version's record so that its payload is read from the directory of rebuilt payloads, and not from the swarm.
+func markAsCopy(r versions.Record) versions.Record {
+	r.Coding = &api.Coding{Method: api.CodingDelta, Length: r.Length, SHA256: r.SHA256}
+	return r
 }
 
 // recordOf describes a signed target as a version whose payload is in the swarm's store.

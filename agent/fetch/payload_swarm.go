@@ -35,6 +35,22 @@ type Payloads interface {
 	Retain(keep []string) error
 }
 
+// protectFromCleanup records in the journal that the command needs the payloads with these hashes, so that no other command's clean-up
+// removes them.
+func (p *payload) protectFromCleanup(hashes ...string) error {
+	return p.payloads.keep(&p.job.cmd, hashes...)
+}
+
+// makeRoom frees disk space for the download and install of target. more is a number of additional bytes to free. Only payloads
+// that no command needs are removed.
+func (p *payload) makeRoom(target trust.Target, more int64) error {
+	if err := p.protectFromCleanup(target.Custom.InfoHash); err != nil {
+		return err
+	}
+	p.payloads.freeSpace(diskSpaceFor(target) + more)
+	return nil
+}
+
 // downloadWithinDataCap downloads a payload or a delta into the swarm's store, if it fits into the site's data cap.
 func (p *payload) downloadWithinDataCap(ctx context.Context, target trust.Target) error {
 	p.job.setPhase(api.PhaseDownloading)
@@ -92,9 +108,6 @@ func (p *payload) downloadWithRetries(ctx context.Context, target trust.Target) 
 		"from_nodes", total.FromNodes, "from_fallback", total.FromFallback, "saved", total.Saved, "took", time.Since(began).Round(time.Millisecond).String())
 	return nil
 }
-
-// setTransfer replaces the byte counts of a job.
-func (j *Job) setTransfer(transfer api.Transfer) { j.locked(func() { j.transfer = transfer }) }
 
 // tryDownload makes one attempt to download a payload from the swarm, and gives up after the network timeout without new data.
 // before has the bytes of earlier attempts, for the progress.

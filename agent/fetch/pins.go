@@ -80,6 +80,3 @@ func (p *pins) size() (sum int64) {
 	}
 	return sum
 }
-
-// capacity returns how many bytes the cache may use: pinned files do not count against the quota.
-func (ca *cache) capacity() int64 { return ca.quota() + ca.pins.size() }

@@ -10,8 +10,6 @@ import (
 
 	"redflag/agent/fetch/link"
 	"redflag/api"
-	"redflag/internal/net/meter"
-	"redflag/p2p/contentstore"
 )
 
 // Each download from a swarm has several pieces on their way. With many downloads on a thin link, a piece
@@ -138,25 +136,4 @@ const (
 // the longest rebuild is not the last to begin.
 func offerRequest(c api.Content) int64 {
 	return shortRequest - int64(math.Log2(float64(max(c.Size, 1))))
-}
-
-// requestLimiter returns a function that waits until a request may be sent to a node. Requests take turns because each additional
-// connection would cost a TLS handshake.
-func (r *reachability) requestLimiter(purpose meter.Purpose, length int64) contentstore.Limiter {
-	return func(ctx context.Context) (func(), error) {
-		done, err := r.requests.wait(ctx, length, r.jobs.priorityFunc(purpose), func() bool { return false })
-		if err == nil && r.allNodesSilent() { // an earlier request has found the nodes silent
-			done()
-			return nil, r.errNoNode()
-		}
-		return done, err
-	}
-}
-
-// priorityFunc returns a function that gives the current priority of packages or images in a queue.
-func (js *jobs) priorityFunc(purpose meter.Purpose) func() link.Priority {
-	return func() link.Priority {
-		p, _ := js.highestPriority(purpose)
-		return p
-	}
 }

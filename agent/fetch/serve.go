@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"net"
 	"net/http"
@@ -157,24 +156,6 @@ func (f *Fetcher) limitRate(w http.ResponseWriter, r *http.Request) {
 	defer release()
 	if http.NewResponseController(w).Flush() == nil {
 		<-r.Context().Done()
-	}
-}
-
-// sendContent sends a cached file to a package manager or a neighbour. It verifies the file while it reads, and breaks the
-// connection before the end if the file is damaged.
-func (ca *cache) sendContent(w http.ResponseWriter, r *http.Request) {
-	sum := r.PathValue("sha256")
-	item, _ := ca.store.Get(sum)
-	content, err := ca.store.Read(sum)
-	if err != nil {
-		writeJSON(w, nil, api.Errorf(api.CodeNotFound, "content %.64q is not here: %v", sum, err))
-		return
-	}
-	defer content.Close()
-	w.Header().Set("Content-Type", "application/octet-stream")
-	w.Header().Set("Content-Length", strconv.FormatInt(item.Size, 10))
-	if _, err := io.Copy(w, content); err != nil {
-		panic(http.ErrAbortHandler)
 	}
 }
 

@@ -9,27 +9,11 @@ import (
 	"redflag/trust"
 )
 
-// protectFromCleanup records in the journal that the command needs the payloads with these hashes, so that no other command's clean-up
-// removes them.
-func (p *payload) protectFromCleanup(hashes ...string) error {
-	return p.payloads.keep(&p.job.cmd, hashes...)
-}
-
 // keep records in the journal that a command needs the payloads with these hashes.
 func (s *payloadStore) keep(cmd *api.Command, hashes ...string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.journal.KeepDownload(cmd, hashes...)
-}
-
-// makeRoom frees disk space for the download and install of target. more is a number of additional bytes to free. Only payloads
-// that no command needs are removed.
-func (p *payload) makeRoom(target trust.Target, more int64) error {
-	if err := p.protectFromCleanup(target.Custom.InfoHash); err != nil {
-		return err
-	}
-	p.payloads.freeSpace(diskSpaceFor(target) + more)
-	return nil
 }
 
 // freeSpace removes payloads that no command needs, until the disk has this many bytes free.

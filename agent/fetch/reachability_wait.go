@@ -89,9 +89,6 @@ func (r *reachability) nodeMayHaveLostLink(d *download, err error) bool {
 // nodeIsCutOff reports whether the agent's node is inside the site, and has no link to its cluster.
 func (r *reachability) nodeIsCutOff() bool { return r.nodes.OnDemand() && r.jobs.pollsFail() }
 
-// pollsFail reports whether the cluster has not answered the agent's last poll.
-func (js *jobs) pollsFail() bool { return js.lastAnswer().IsZero() }
-
 // awaitLink waits until a node of the region answers again. It returns an error if no command needs the download any more, or
 // if the link works and only the nodes are down.
 func (r *reachability) awaitLink(ctx context.Context, d *download) error {
@@ -110,6 +107,16 @@ func (r *reachability) awaitLink(ctx context.Context, d *download) error {
 		}
 	}
 	return nil
+}
+
+// waitIfLinkLost waits for the site's link to return if the link is lost and the download is for a command. It returns true only
+// if it has waited and the nodes answer again.
+func (r *reachability) waitIfLinkLost(ctx context.Context, d *download) bool {
+	if !r.jobs.mayWaitForLink(d) || r.checkLink(ctx) == nil {
+		return false
+	}
+	r.outage.forget() // the link may have failed after the nodes
+	return r.awaitLink(ctx, d) == nil
 }
 
 // stallHandler returns the function that the cache calls when a swarm delivers nothing. For a command's download, that function

@@ -14,7 +14,6 @@ import (
 	"redflag/api"
 	"redflag/internal/containers/registry"
 	"redflag/internal/deltas/pkgbase"
-	"redflag/internal/deltas/rebuild"
 	"redflag/p2p/contentstore"
 )
 
@@ -160,20 +159,3 @@ func (s *sticks) cacheImportedBase(ctx context.Context, b *base) (name *pkgbase.
 	}
 	return name, err
 }
-
-// withFileAsBase calls use with the base for a delta. If name is nil, the base is file itself. Otherwise file is a package, and
-// the base consists of the package's unpacked files.
-func (r *rebuilds) withFileAsBase(ctx context.Context, file *io.SectionReader, name *pkgbase.Name, use func(rebuild.Base) error) error {
-	if name == nil {
-		return use(rebuild.File(file))
-	}
-	archive, err := pkgbase.Unpack(ctx, file, r.baseScratch())
-	if err != nil {
-		return err
-	}
-	defer archive.Close() //nolint:errcheck // the next start removes its file
-	return use(rebuild.Unpacked(func(add func(*io.SectionReader) error) error { return archive.Each(name, add) }))
-}
-
-// baseScratch returns the path of the file into which a package is unpacked as a base.
-func (r *rebuilds) baseScratch() string { return r.scratchPath() + ".base" }

@@ -14,7 +14,9 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"redflag/agent/fetch/swarm"
 	"redflag/api"
+	"redflag/p2p"
 	"redflag/p2p/contentstore"
 )
 
@@ -50,6 +52,44 @@ func openCache(cfg Config, log hclog.Logger) (_ *cache, err error) {
 
 // quota returns how many bytes the cache of packages and images may use on the disk.
 func (ca *cache) quota() int64 { return ca.settings().Bytes(api.SettingAgentMirror) }
+
+// capacity returns how many bytes the cache may use: pinned files do not count against the quota.
+func (ca *cache) capacity() int64 { return ca.quota() + ca.pins.size() }
+
+// has reports whether the cache has a file.
+func (ca *cache) has(c api.Content) bool {
+	_, ok := ca.fetches.State(c)
+	return ok
+}
+
+// bytesInPart returns how many bytes of a file have arrived with HTTP.
+func (ca *cache) bytesInPart(c api.Content) int64 {
+	part, err := os.Stat(ca.store.PartOf(c))
+	if err != nil {
+		return 0
+	}
+	return part.Size()
+}
+
+// bytesInSwarm returns how many bytes of a file the swarm has already written to the disk.
+func (ca *cache) bytesInSwarm(c api.Content) int64 {
+	item, _ := ca.store.Get(c.SHA256)
+	return ca.stored(item.InfoHash)
+}
+
+// reserve makes room in the cache for the file c. If the cache has room for both c and its delta base b, reserve also protects b
+// from eviction. The caller must call release.
+func (ca *cache) reserve(c api.Content, b *base) (release func(), err error) {
+	if b != nil && b.installed == nil && b.file.SHA256 != "" {
+		if letGo, err := ca.store.Reserve(b.file.SHA256, 1); err == nil {
+			if release, err := ca.store.Reserve(c.SHA256, c.Size); err == nil {
+				return func() { release(); letGo() }, nil
+			}
+			letGo()
+		}
+	}
+	return ca.store.Reserve(c.SHA256, c.Size)
+}
 
 // add stores content from a source outside the mesh. It returns an error if the bytes do not
 // match c.
@@ -90,3 +130,26 @@ func (ca *cache) addWritten(ctx context.Context, c api.Content, fill func(io.Wri
 	}
 	return errors.Join(err, os.Remove(file.Name()))
 }
+
+// progressWriter is a writer that reports each byte as the progress of a download.
+type progressWriter struct {
+	w io.Writer
+	p *contentstore.Progress
+}
+
+// Write implements io.Writer.
+func (c progressWriter) Write(b []byte) (int, error) {
+	c.p.Add(int64(len(b)))
+	return c.w.Write(b)
+}
+
+// storeSwarm adapts the agent's swarm to the interface that the cache needs.
+type storeSwarm struct{ *swarm.Swarm }
+
+// Fetch implements contentstore.Swarm.
+func (s storeSwarm) Fetch(ctx context.Context, spec p2p.FetchSpec, progress func(api.Transfer)) (api.Transfer, error) {
+	return s.FetchShared(ctx, spec, progress)
+}
+
+// Open implements contentstore.Swarm.
+func (s storeSwarm) Open(infoHash string) (io.ReadSeekCloser, error) { return s.Swarm.Open(infoHash) }

@@ -5,10 +5,8 @@ import (
 	"io"
 	"os"
 
-	"redflag/agent/host/versions"
 	"redflag/api"
 	"redflag/internal/base/durable"
-	"redflag/trust"
 )
 
 // hasRebuilt reports whether this machine has a payload that it has rebuilt or copied, and that is therefore in no swarm. It
@@ -47,29 +45,6 @@ func (s *payloadStore) findRebuilt(sha256 string) string {
 		}
 	}
 	return ""
-}
-
-// markAsCopy marks a version's record so that its payload is read from the directory of rebuilt payloads, and not from the swarm.
-func markAsCopy(r versions.Record) versions.Record {
-	r.Coding = &api.Coding{Method: api.CodingDelta, Length: r.Length, SHA256: r.SHA256}
-	return r
-}
-
-// storeCopy reads the uncompressed payload of target, verifies it against the signed hash, and stores it beside the rebuilt
-// payloads.
-func (p *payload) storeCopy(target trust.Target, from io.Reader) error {
-	length, sum := target.Content()
-	if err := p.protectFromCleanup(sum); err != nil {
-		return err
-	}
-	if err := p.makeRoom(target, 0); err != nil {
-		return err
-	}
-	path := p.payloads.path(sum)
-	if err := p.payloads.write(path+suffixPartial, func(w io.Writer) error { return trust.CopyVerified(w, from, length, sum) }); err != nil {
-		return err
-	}
-	return durable.Rename(path+suffixPartial, path)
 }
 
 // markRebuilding records that this machine is getting a payload as a delta, until the caller calls end.

@@ -10,7 +10,6 @@ import (
 	"redflag/internal/base/durable"
 	"redflag/internal/base/secreturl"
 	"redflag/internal/base/telemetry"
-	"redflag/internal/deltas/deltaproto"
 	"redflag/p2p/contentstore"
 )
 
@@ -115,55 +114,6 @@ func (c *cachedFile) fromStick(ctx context.Context) (Source, error) {
 	return Source{Kind: Stick}, nil
 }
 
-// copyOrElectRebuilder copies the file from another machine of the site. If no machine has the file, the machines agree on
-// which of them fetches a delta. Both steps are skipped if a node inside the site has the file.
-func (c *cachedFile) copyOrElectRebuilder(ctx context.Context) (Source, error) {
-	content := c.file.Content
-	if c.file.secret || c.nodeInSiteHas(ctx, content) {
-		return tryNext, nil
-	}
-	site := &c.inSite
-	site.base = c.sticks.bestBase(ctx, content, c.file.base)
-	able := site.base != nil && content.Size >= deltaproto.LeastSize
-	if able {
-		site.whyWhole = c.deltas.checkMayRebuild(content, site.base)
-		able = site.whyWhole == nil
-	}
-	from, s := c.electAndCopy(ctx, able)
-	site.survey = s
-	swarmBringsIt := s.holder != "" && content.Size > api.SmallContent // a neighbour shares a large file through the swarm
-	if from == tryNext && !swarmBringsIt {
-		site.rebuilds = able
-		site.askLeader = true
-	}
-	return from, nil
-}
-
-// electAndCopy agrees with the neighbours on which machine rebuilds the file from a delta, and copies the file if a neighbour has
-// it. able says whether this machine could rebuild the file. The returned survey has the neighbours' last answers.
-func (c *cachedFile) electAndCopy(ctx context.Context, able bool) (Source, survey) {
-	s := c.elections.electRebuilder(ctx, c.download, c.file.Content, able, c.addToCache(ctx))
-	switch {
-	case s.role == roleLends:
-		c.countCopy(c.file.Size)
-		c.recordLinkBytes(ctx, c.file, 0)
-		return Source{Neighbour, s.holder}, s
-	case s.holder != "":
-		return c.copySmall(ctx, s), s
-	}
-	return tryNext, s
-}
-
-// copySmall copies a small file from the neighbour that has the file or is responsible for fetching it. It records the copy in
-// the site's statistics.
-func (c *cachedFile) copySmall(ctx context.Context, s survey) Source {
-	from := c.copyFromChosenNeighbour(ctx, s)
-	if from != tryNext {
-		c.recordLinkBytes(ctx, c.file, 0)
-	}
-	return from
-}
-
 // fromDelta rebuilds the file from a delta, if the site's machines have chosen this machine to do so. If the delta fails, the
 // next source is tried, unless the data cap or a lost link is the cause.
 func (c *cachedFile) fromDelta(ctx context.Context) (Source, error) {
@@ -199,32 +149,6 @@ func (c *cachedFile) fromDelta(ctx context.Context) (Source, error) {
 		return tryNext, gaveUpEarlyError{err}
 	}
 	return tryNext, nil
-}
-
-// fromFetchingNeighbour gets the file from a neighbour that fetches it for the whole site. If this machine could not rebuild the
-// file from a delta, another neighbour may rebuild it. Otherwise a small file comes from the neighbour that is responsible for
-// fetching it.
-func (c *cachedFile) fromFetchingNeighbour(ctx context.Context) (Source, error) {
-	site := &c.inSite
-	if !site.askLeader {
-		return tryNext, nil
-	}
-	if site.rebuilds && letNeighboursRebuild(ctx, site.survey, site.whyWhole) {
-		from, s := c.electAndCopy(ctx, false)
-		if s.holder == "" {
-			from = c.copySmall(ctx, s)
-		}
-		if from != tryNext {
-			return from, nil
-		}
-	}
-	if site.whyWhole != nil && ctx.Err() == nil {
-		c.usage.recordNoDelta(ctx, c.file.Content, site.whyWhole)
-	}
-	if site.survey.holder != "" {
-		return tryNext, nil
-	}
-	return c.copySmall(ctx, site.survey), nil
 }
 
 // fromNodeOrSwarm downloads the whole file from a node of the region, or with its help from the swarm, if the file fits into the

@@ -20,12 +20,6 @@ import (
 // pathLeads is the route at which a machine tells its neighbours whether they should wait for it. See jobs.willFetchFirst.
 const pathLeads = "/v1/leads"
 
-// answerWillFetchFirst tells a neighbour whether it should wait for this machine to fetch a version first.
-func (l *neighbourServer) answerWillFetchFirst(w http.ResponseWriter, r *http.Request) {
-	q := r.URL.Query()
-	writeJSON(w, l.jobs.willFetchFirst(q.Get("artifact"), q.Get("version")), nil)
-}
-
 // awaitLeaders waits while a neighbour is fetching a version and may use a delta for it. Such a neighbour is called a leader. The
 // wait lasts at most siteTime.
 func (n *neighbours) awaitLeaders(ctx context.Context, artifact, version string) {
@@ -72,12 +66,4 @@ func (n *neighbours) oneGetsWhole(ctx context.Context, payload api.Content) bool
 			return s.holder != "" && s.role == ""
 		}
 	}
-}
-
-// letNeighboursRebuild pauses after this machine has failed to rebuild a file from a delta, so that a neighbour can offer to
-// rebuild the file. It returns false without a pause if there is no neighbour, or if the neighbours would fail for the same
-// reason.
-func letNeighboursRebuild(ctx context.Context, s survey, failure error) bool {
-	why := NoDelta(failure)
-	return why.NoBase+why.Unable > 0 && len(s.answering) > 0 && backoff.Sleep(ctx, 2*rebuildPause)
 }

@@ -5,8 +5,6 @@ import (
 	"context"
 	"sync"
 	"time"
-
-	"redflag/api"
 )
 
 // If no node answers, the link is mostly lost, and the origin cannot be reached either. So the nodes count as down only if
@@ -88,10 +86,4 @@ func (r *reachability) probeLink(ctx context.Context, origin *Origin, w *hostAns
 		w.first = time.Time{}
 		w.last = time.Time{}
 	}
-}
-
-// bytesInSwarm returns how many bytes of a file the swarm has already written to the disk.
-func (ca *cache) bytesInSwarm(c api.Content) int64 {
-	item, _ := ca.store.Get(c.SHA256)
-	return ca.stored(item.InfoHash)
 }

@@ -205,6 +205,11 @@ func (s *sticks) has(ctx context.Context, c api.Content) bool {
 	return false
 }
 
+// hasAndFits reports whether an imported USB stick has a file, and the cache has room for it.
+func (s *sticks) hasAndFits(ctx context.Context, c api.Content) bool {
+	return c.Size <= min(s.cache.capacity(), s.cache.free()) && s.has(ctx, c)
+}
+
 // copyFile looks for a file among those that this machine or a neighbour has imported from a USB stick. It passes the file
 // to take, which must verify the bytes, and reports whether take has succeeded. After a failure, that machine's copy is skipped
 // for a while.
@@ -236,6 +241,3 @@ func (s *sticks) copyFile(ctx context.Context, c api.Content, take func(io.Reade
 
 // leastCopyRate, in bytes per second, bounds the time that a neighbour can cost with a slow copy.
 const leastCopyRate = 128 << 10
-
-// NewImports returns a channel that receives a value after a machine of the site has imported a USB stick. It is for one reader.
-func (f *Fetcher) NewImports() <-chan struct{} { return f.sticks.newImports }

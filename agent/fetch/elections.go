@@ -9,8 +9,6 @@ import (
 
 	"redflag/api"
 	"redflag/internal/base/backoff"
-	"redflag/internal/base/telemetry"
-	"redflag/internal/net/meter"
 	"redflag/p2p/contentstore"
 	"redflag/p2p/plan"
 )
@@ -45,13 +43,6 @@ const (
 	siteTime      = 10 * time.Minute
 	siteTimePerMB = 10 * time.Second
 )
-
-// recordNoDelta logs and counts why a file is downloaded whole instead of as a delta.
-func (us *usage) recordNoDelta(ctx context.Context, c api.Content, why error) {
-	telemetry.For(ctx, us.log).Info(telemetry.MessageWholeFile, "name", contentstore.ItemOf(c).Name, telemetry.KeyError, why)
-	us.meter.CameWhole(NoDelta(why))
-	us.record(meter.OfContent(c.Restricted()), api.MirrorUsage{NoDelta: NoDelta(why)})
-}
 
 // elections chooses with the neighbours which machine gets a file for the whole site, and copies the file from that machine.
 // It is safe for concurrent use. Only roles changes, and needs no lock.
@@ -166,30 +157,6 @@ func (e *elections) copyFrom(ctx context.Context, d *download, s survey, c api.C
 		}
 	}
 	return e.neighbours.receiveFrom(ctx, s.addrs[s.holder], path, c.Size, take)
-}
-
-// receiveFrom requests a file from a neighbour, and passes the response to take. It gives up if nothing arrives for
-// lendPatience.
-func (n *neighbours) receiveFrom(ctx context.Context, addr, path string, size int64, take func(io.Reader) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	watch := time.AfterFunc(lendPatience, func() { cancel(contentstore.ErrStalled) })
-	defer watch.Stop()
-	return n.client(addr).Download(ctx, path, func(body io.Reader, _ int64) error {
-		return take(io.TeeReader(io.LimitReader(body, size+1), timeoutResetter{watch}))
-	})
-}
-
-// lendPatience is how long a neighbour may send nothing of a large file, which it may have to read first.
-const lendPatience = time.Minute
-
-// timeoutResetter is a writer that restarts a timeout at each write.
-type timeoutResetter struct{ timer *time.Timer }
-
-// Write implements io.Writer.
-func (r timeoutResetter) Write(b []byte) (int, error) {
-	r.timer.Reset(lendPatience)
-	return len(b), nil
 }
 
 // infoHashOf asks a node for the info hash of an image layer. Nodes reveal the hash only to machines that may have the layer.

@@ -153,6 +153,12 @@ func (l *neighbourServer) describeFileState(c api.Content) (holding, error) {
 	return holding{}, errNotHere()
 }
 
+// answerWillFetchFirst tells a neighbour whether it should wait for this machine to fetch a version first.
+func (l *neighbourServer) answerWillFetchFirst(w http.ResponseWriter, r *http.Request) {
+	q := r.URL.Query()
+	writeJSON(w, l.jobs.willFetchFirst(q.Get("artifact"), q.Get("version")), nil)
+}
+
 // errNotHere returns the error for a neighbour's request when this machine lacks the file or must not share it.
 func errNotHere() error {
 	return api.Errorf(api.CodeNotFound, "this machine does not lend that content")
