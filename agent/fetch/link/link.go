@@ -112,7 +112,7 @@ func (l *Link) Current() api.Allowance {
 // Limited reports whether the site has an allowance.
 func (l *Link) Limited() bool { return l.Current().Limit > 0 }
 
-// Report returns the part of the next poll. Answered, AnsweredByEarlier or Unanswered must follow.
+// Report returns the part of the next poll. Answered or Unanswered must follow.
 func (l *Link) Report() *api.Link {
 	if l == nil {
 		return nil
@@ -140,49 +140,19 @@ func ownAddresses() (list []string) {
 	return list
 }
 
-// Answered takes the answer to the poll with a report.
+// Answered takes the answer to the poll with a report, and then decides about the tickets.
 func (l *Link) Answered(report *api.Link, answer *api.Allowance) {
-	if answer == nil {
-		answer = &api.Allowance{}
-	}
-	l.takeAnswer(answer, func() {
-		l.reported = meter.Counts(report.Meter.Bytes).Downloads()
-		free, aside := l.isFree(), l.Standby
-		if !free && slices.Contains(report.FreeRouters, report.Router) {
-			return // the answer is about the free network, which the machine has left meanwhile
-		}
-		l.DataCap, l.Standby = *answer, api.Allowance{}
-		l.DataCap.Granted, l.DataCap.Undecided, l.DataCap.Standby = nil, false, false
-		if answer.Standby {
-			l.standBy()
-		}
-		if free && aside.Limit > 0 && aside.Site != answer.Site { // here the machine is in another site
-			l.Standby = aside
-		}
-	})
-}
-
-// AnsweredByEarlier says that a node has answered which may not know allowances. It would never grant a
-// download, so none waits, but the machine keeps its share.
-func (l *Link) AnsweredByEarlier() { l.takeAnswer(&api.Allowance{}, l.standBy) }
-
-// standBy sets the allowance aside until a poll fails. The caller holds mu.
-func (l *Link) standBy() {
-	if l.DataCap.Limit > 0 {
-		l.DataCap, l.Standby = api.Allowance{}, l.DataCap
-	}
-}
-
-// takeAnswer runs update with mu held, and then decides about the tickets.
-func (l *Link) takeAnswer(answer *api.Allowance, update func()) {
 	if l == nil {
 		return
+	}
+	if answer == nil {
+		answer = &api.Allowance{}
 	}
 	if l.locate() { // the poll has shown the router
 		l.cfg.RequestPoll()
 	}
 	l.settle(func() {
-		update()
+		l.takeAllowance(report, answer)
 		l.offline = false
 		for _, t := range l.reservations {
 			if unlimited := l.DataCap.Limit == 0; t.sent || unlimited {
@@ -191,6 +161,23 @@ func (l *Link) takeAnswer(answer *api.Allowance, update func()) {
 			}
 		}
 	})
+}
+
+// takeAllowance records the allowance in the answer to a report. The caller holds mu.
+func (l *Link) takeAllowance(report *api.Link, answer *api.Allowance) {
+	l.reported = meter.Counts(report.Meter.Bytes).Downloads()
+	free, aside := l.isFree(), l.Standby
+	if !free && slices.Contains(report.FreeRouters, report.Router) {
+		return // the answer is about the free network, which the machine has left meanwhile
+	}
+	l.DataCap, l.Standby = *answer, api.Allowance{}
+	l.DataCap.Granted, l.DataCap.Undecided, l.DataCap.Standby = nil, false, false
+	if answer.Standby && l.DataCap.Limit > 0 { // the allowance is set aside until a poll fails
+		l.DataCap, l.Standby = api.Allowance{}, l.DataCap
+	}
+	if free && aside.Limit > 0 && aside.Site != answer.Site { // here the machine is in another site
+		l.Standby = aside
+	}
 }
 
 // Unanswered says that no node has answered. Until one does, the machine keeps to its share.
