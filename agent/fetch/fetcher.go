@@ -21,14 +21,8 @@ import (
 	"redflag/p2p/contentstore"
 )
 
-const (
-	// maxConns is the number of connections to one node on a fast link. On a thin one, requests take turns on two.
-	maxConns = 12
-	// originPatience is how long an origin may take to answer: it may be a cache that fetches the file first.
-	originPatience = 2 * time.Minute
-	// reportInterval is the least time between two reports of new counts to a node.
-	reportInterval = 10 * time.Second
-)
+// originPatience is how long an origin may take to answer: it may be a cache that fetches the file first.
+const originPatience = 2 * time.Minute
 
 // Config configures a Fetcher. Every field is required.
 type Config struct {

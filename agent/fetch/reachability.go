@@ -15,6 +15,9 @@ import (
 	"redflag/p2p/contentstore"
 )
 
+// maxConns is the number of connections to one node on a fast link. On a thin one, requests take turns on two.
+const maxConns = 12
+
 // reachability knows which nodes answer and whether the site's link works. It has the connections to the nodes, and makes the
 // downloads of commands wait for a lost link. It is safe for concurrent use, and has no lock of its own: silent, outage and
 // requests each have one, and none of the three is taken while another is held.

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -15,6 +16,9 @@ import (
 	"redflag/internal/net/meter"
 	"redflag/p2p/contentstore"
 )
+
+// reportInterval is the least time between two reports of new counts to a node.
+const reportInterval = 10 * time.Second
 
 // usage counts the files and bytes that reach the cache, for the jobs and for the reports to a node. It is safe for concurrent use.
 type usage struct {
