@@ -2,6 +2,7 @@ package fetch
 
 import (
 	"path/filepath"
+	"reflect"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
@@ -11,6 +12,10 @@ import (
 	"redflag/agent/host/versions"
 	"redflag/agent/journal"
 )
+
+func TestFetcherLeavesItsStateToItsParts(t *testing.T) {
+	require.LessOrEqual(t, reflect.TypeFor[Fetcher]().NumField(), 20, "put new state into the part that uses it, or into a new part")
+}
 
 // offlineFetcher returns a fetcher with an empty data directory, on a machine without a network or spare memory.
 func offlineFetcher(t *testing.T) *Fetcher {
