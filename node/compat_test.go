@@ -8,7 +8,7 @@ import (
 	"redflag/e2e/compat"
 )
 
-// Programs that were written for a released version still find that version's routes, parameters and fields.
+// Programs that were written for the last release still find its routes, parameters and fields.
 func TestReleasedAPI(t *testing.T) {
 	t.Parallel()
 	document, err := openapiDocument((&Node{}).routes())

@@ -292,7 +292,6 @@ func (p *Publisher) sign(ctx context.Context, ts []trust.Target) (api.Artifact, 
 		}
 		targets, err := p.signed(current, ts)
 		if try == 1 && (err == nil || errors.Is(err, signing.ErrIncomplete)) {
-			p.warnOfType(current, ts[0], func() bool { return !p.scoped && p.mayHaveOldCLIs(ctx) })
 			if crowded := trust.CheckRoom(p.role(), len(targets)); crowded != nil {
 				p.warn(crowded.Message, crowded.Hint)
 			}
@@ -333,14 +332,6 @@ func (p *Publisher) signed(current []byte, ts []trust.Target) ([]byte, error) {
 		return nil, alreadyPublished(published, ts[0])
 	}
 	return targets, err
-}
-
-// repeats reports whether t is the published target, which lacks ApprovedFor if 1.0.0 has signed it.
-func repeats(t, published trust.Target) bool {
-	if published.Custom.ApprovedFor == nil {
-		t.Custom.ApprovedFor = nil
-	}
-	return t.Equal(published)
 }
 
 // stage writes metadata that needs more signatures to the staged directory. The payload is

@@ -13,7 +13,7 @@ import (
 	"redflag/e2e/compat"
 )
 
-// The commands and flags of released versions still exist, so scripts written for them keep working.
+// The commands and flags of the last release still exist, so scripts written for it keep working.
 func TestReleasedCommandLine(t *testing.T) {
 	s := compat.Surface{File: "cli.txt"}
 	s.Check(t, []byte(strings.Join(commandLines(newRoot()), "\n")+"\n"))
@@ -28,7 +28,7 @@ var (
 )
 
 // commandLines lists the commands below c with their arguments and flags, including the hidden
-// old forms.
+// ones, which installed units and other processes call.
 func commandLines(c *cobra.Command) []string {
 	path := c.CommandPath()
 	lines := []string{path}

@@ -27,19 +27,17 @@ var recorded embed.FS
 var replaced string
 
 // demands marks a line that says what a caller must do. Today's product may demand no more than
-// a released version did.
+// the last release did.
 const demands = " demands "
 
 // Surface is one way in which programs use the product.
 type Surface struct {
-	File string // file name in each version's directory
+	File string // file name in the directory of the last release
 	// Lines lists what a recording offers. If it is nil, the recording's own lines are used.
 	Lines func(recording []byte) ([]string, error)
-	// Renamed returns today's form of a recorded line, for names that have an alias. Optional.
-	Renamed func(line string) string
 }
 
-// Check fails the test for everything that a released version offered, that today's recording
+// Check fails the test for everything that the last release offered, that today's recording
 // lacks, and that has no line in replaced.txt.
 func (s Surface) Check(t *testing.T, today []byte) {
 	t.Helper()
@@ -52,14 +50,9 @@ func (s Surface) Check(t *testing.T, today []byte) {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, s.File), today, 0o644))
 		return
 	}
-	now, used := s.lines(t, today), map[string]bool{}
-	for _, version := range Versions() {
-		recording, err := recorded.ReadFile(path.Join("versions", version, s.File))
-		require.NoError(t, err)
-		for _, rule := range report(t, version, s.File, s.missing(s.lines(t, recording), now)) {
-			used[rule] = true
-		}
-	}
+	recording, err := recorded.ReadFile(path.Join("versions", Newest, s.File))
+	require.NoError(t, err)
+	used := set(report(t, Newest, s.File, s.missing(s.lines(t, recording), s.lines(t, today))))
 	for rule := range replacements(s.File) {
 		if !used[rule] {
 			t.Errorf("e2e/compat/replaced.txt: nothing of %s needs this line any more: %s", s.File, rule)
@@ -103,9 +96,6 @@ func (s Surface) lines(t *testing.T, recording []byte) []string {
 func (s Surface) missing(old, now []string) (out []string) {
 	has, had := set(now), map[string]bool{}
 	for _, line := range old {
-		if s.Renamed != nil {
-			line = s.Renamed(line)
-		}
 		had[line] = true
 		if !has[line] && !strings.Contains(line, demands) {
 			out = append(out, line)

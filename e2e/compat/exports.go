@@ -8,7 +8,6 @@ import (
 	"go/token"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -165,35 +164,3 @@ func signature(f *ast.FuncType) string {
 	}
 	return types(f.Params) + " " + types(f.Results)
 }
-
-// renamer returns a function that rewrites a recorded line with the current type names:
-// "type Old = New" keeps programs that use Old working.
-func renamer(today []string) func(string) string {
-	var rules []func(string) string
-	for _, line := range today {
-		m := aliasLine.FindStringSubmatch(line)
-		if m == nil {
-			continue
-		}
-		pkg, was, is := m[1], m[2], m[3]
-		within := regexp.MustCompile(`(^|[^.\w])` + was + `\b`)
-		outside := regexp.MustCompile(`\b` + filepath.Base(pkg) + `\.` + was + `\b`)
-		rules = append(rules, func(old string) string {
-			if rest, ok := strings.CutPrefix(old, pkg+" "); ok {
-				return pkg + " " + within.ReplaceAllString(rest, "${1}"+is)
-			}
-			return outside.ReplaceAllString(old, filepath.Base(pkg)+"."+is)
-		})
-	}
-	return func(line string) string {
-		if slices.Contains(today, line) { // such as the line of an alias itself
-			return line
-		}
-		for _, rule := range rules {
-			line = rule(line)
-		}
-		return line
-	}
-}
-
-var aliasLine = regexp.MustCompile(`^(\S+) type (\w+) = (\w+)$`)

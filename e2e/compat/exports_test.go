@@ -14,7 +14,7 @@ import (
 // promised lists the directories whose Go packages other programs may import.
 var promised = []string{"api", "trust", "payload", "ratelimit", "publish"}
 
-// Everything that Go programs can use from these packages still exists.
+// Everything that Go programs could use from these packages in the last release still exists, unless it was deprecated there.
 func TestExportedIdentifiers(t *testing.T) {
 	const root = "../.."
 	var folders []string
@@ -32,7 +32,7 @@ func TestExportedIdentifiers(t *testing.T) {
 	}
 	lines, err := Exports(root, folders...)
 	require.NoError(t, err)
-	s := Surface{File: "exports.txt", Renamed: renamer(lines)}
+	s := Surface{File: "exports.txt"}
 	s.Check(t, []byte(strings.Join(lines, "\n")+"\n"))
 }
 
@@ -48,19 +48,6 @@ func TestMissing(t *testing.T) {
 		{"new things may demand", []string{"a"}, []string{"a", "b", "b demands x"}, nil},
 	} {
 		require.Equal(t, c.gones, Surface{}.missing(c.old, c.now), c.name)
-	}
-}
-
-func TestAliasKeepsAName(t *testing.T) {
-	rename := renamer([]string{"api type Order = SignedCommand"})
-	for was, is := range map[string]string{
-		"api type Order = SignedCommand":                   "api type Order = SignedCommand",
-		"api field Order.ID string":                        "api field SignedCommand.ID string",
-		"api field Poll.Order []Order":                     "api field Poll.Order []SignedCommand",
-		"trust/pki func Verify(api.SignedCommand) (error)": "trust/pki func Verify(api.SignedCommand) (error)",
-		"trust/pki func VerifyCommand(string) (error)":     "trust/pki func VerifyCommand(string) (error)",
-	} {
-		require.Equal(t, is, rename(was))
 	}
 }
 

@@ -17,3 +17,11 @@ func repeatsPlatform(published []trust.Target, version string, given *api.Target
 		return t.Custom.Version == version && slices.Equal(signed.OS, given.OS) && slices.Equal(signed.Arch, given.Arch)
 	})
 }
+
+// repeats reports whether t is the published target, which lacks ApprovedFor if 1.0.0 has signed it.
+func repeats(t, published trust.Target) bool {
+	if published.Custom.ApprovedFor == nil {
+		t.Custom.ApprovedFor = nil
+	}
+	return t.Equal(published)
+}
