@@ -60,7 +60,7 @@ func NewAudit(r *replica.Replica, log hclog.Logger) *Audit {
 // first, and h does not run if recording fails. An error from h is recorded too.
 func (a *Audit) record(who string, r *http.Request, h web.Handler) (any, error) {
 	rec := api.AuditRecord{
-		Who: who, Action: cut(r.Pattern, maxAuditText), Target: cut(strings.TrimSuffix(r.URL.RequestURI(), "?"), maxAuditText), Detail: requestDetail(r),
+		Who: who, Action: text.Clip(r.Pattern, maxAuditText), Target: text.Clip(strings.TrimSuffix(r.URL.RequestURI(), "?"), maxAuditText), Detail: requestDetail(r),
 		From: AuditedAddress(r), Node: a.replica.ID, CorrelationID: api.Correlation(r.Context()),
 	}
 	signed := replica.RequestOf(r.Context())
@@ -72,7 +72,7 @@ func (a *Audit) record(who string, r *http.Request, h web.Handler) (any, error) 
 	}
 	out, err := h(r)
 	if err != nil {
-		rec.Detail = cut("refused: "+secreturl.Redact(err.Error()), maxAuditDetail)
+		rec.Detail = text.Clip("refused: "+secreturl.Redact(err.Error()), maxAuditDetail)
 	}
 	if err != nil || (!signed.Recorded && !signed.Repeat) {
 		a.queue.put(rec)
@@ -97,21 +97,12 @@ func requestDetail(r *http.Request) string {
 	// This includes bodies of unknown length, which could otherwise avoid the log.
 	ahead := bufio.NewReaderSize(r.Body, longest)
 	b, _ := ahead.Peek(longest) // the handler gets the same error when it reads
-	detail := cut(secreturl.Redact(string(b)), maxAuditDetail)
+	detail := text.Clip(secreturl.Redact(string(b)), maxAuditDetail)
 	r.Body = struct {
 		io.Reader
 		io.Closer
 	}{ahead, r.Body}
 	return detail
-}
-
-// cut truncates s to limit bytes and replaces invalid UTF-8, because an entry with
-// invalid text could not be applied.
-func cut(s string, limit int) string {
-	if len(s) <= limit {
-		return strings.ToValidUTF8(s, "\uFFFD")
-	}
-	return text.Head(s, limit) + "…"
 }
 
 // write appends records to the replicated audit log. If that fails, it logs them on this node.
@@ -188,7 +179,7 @@ func (q *auditQueue) unlogged() []api.AuditRecord {
 // Later records something that has happened, without waiting until it is replicated.
 func (a *Audit) Later(r *http.Request, who, action, target, detail string) {
 	a.queue.put(api.AuditRecord{
-		Who: cut(who, maxAuditText), Action: cut(action, maxAuditText), Target: cut(target, maxAuditText), Detail: cut(detail, maxAuditDetail),
+		Who: text.Clip(who, maxAuditText), Action: text.Clip(action, maxAuditText), Target: text.Clip(target, maxAuditText), Detail: text.Clip(detail, maxAuditDetail),
 		From: AuditedAddress(r), Node: a.replica.ID, CorrelationID: api.Correlation(r.Context()),
 	})
 }
@@ -216,7 +207,7 @@ func (a *Audit) event(r *http.Request, revocable bool, who, action, target, deta
 
 // Self records an action of this node itself.
 func (a *Audit) Self(action, detail string) {
-	a.queue.put(api.AuditRecord{Who: "node " + a.replica.ID, Action: action, Detail: cut(detail, maxAuditDetail), Node: a.replica.ID})
+	a.queue.put(api.AuditRecord{Who: "node " + a.replica.ID, Action: action, Detail: text.Clip(detail, maxAuditDetail), Node: a.replica.ID})
 }
 
 // eventRates limits the events of each source, and of all together.

@@ -13,6 +13,14 @@ import (
 // Head returns the first limit bytes of s, without invalid UTF-8 such as a partial character.
 func Head(s string, limit int) string { return strings.ToValidUTF8(s[:min(len(s), limit)], "") }
 
+// Clip returns s as valid UTF-8. If s is longer than limit bytes, it is cut, and ends with an ellipsis.
+func Clip(s string, limit int) string {
+	if len(s) <= limit {
+		return strings.ToValidUTF8(s, "\uFFFD")
+	}
+	return Head(s, limit-1) + "…"
+}
+
 // Printable replaces each control character by a space, so that text from another machine cannot
 // control a terminal.
 func Printable(s string) string {
@@ -41,8 +49,15 @@ func isPrintableASCII(s string) bool {
 	return true
 }
 
-// Some joins the first names of a list that has total names, no more than most: "a, b, c and 2 more".
+// Uncounted is the total of a list that may have been shortened already.
+const Uncounted = -1
+
+// Some joins the first names of a list that has total names, no more than most: "a, b, c and 2 more". If total is
+// Uncounted, a longer list ends with "and others".
 func Some(names []string, total, most int) string {
+	if total == Uncounted && len(names) > most {
+		return strings.Join(names[:most], ", ") + " and others"
+	}
 	names = names[:min(len(names), most)]
 	list := strings.Join(names, ", ")
 	if more := total - len(names); more > 0 {

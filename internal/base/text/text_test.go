@@ -27,3 +27,15 @@ func TestSome(t *testing.T) {
 	require.Equal(t, "a, b and 1 more", Some(names, 3, 2))
 	require.Equal(t, "a, b, c and 7 more", Some(names, 10, 5))
 }
+
+func TestClip(t *testing.T) {
+	require.Equal(t, "abcd", Clip("abcd", 4))
+	require.Equal(t, "abc…", Clip("abcde", 4))
+	require.Equal(t, "ab…", Clip("ab€d", 4), "half a character is dropped")
+	require.Equal(t, "a\uFFFD", Clip("a\xff", 4))
+}
+
+func TestUncountedListClaimsNoNumber(t *testing.T) {
+	require.Equal(t, "a, b", Some([]string{"a", "b"}, Uncounted, 2))
+	require.Equal(t, "a, b and others", Some([]string{"a", "b", "c"}, Uncounted, 2))
+}

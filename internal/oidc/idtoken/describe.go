@@ -40,6 +40,7 @@ func (t *Token) show(claim string) string {
 	return string(text)
 }
 
+// shorten cuts text to limit characters. The replicated state uses the result, so it does not depend on package text.
 func shorten(text string, limit int) string {
 	if short := fmt.Sprintf("%.*s", limit, text); short != text {
 		return short + "…"

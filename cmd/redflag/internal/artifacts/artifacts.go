@@ -10,6 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/base/text"
 )
 
 func newArtifactsCommand() *cobra.Command {
@@ -22,7 +23,7 @@ func newArtifactsCommand() *cobra.Command {
 		RunE: listArtifacts,
 	}
 	cli.WithLimit(cmd)
-	cmd.AddCommand(newArtifactListCommand(), newArtifactShowCommand(), newArtifactTorrentCommand(), newArtifactWithdrawCommand())
+	cmd.AddCommand(newArtifactShowCommand(), newArtifactTorrentCommand(), newArtifactWithdrawCommand())
 	cli.AddClientFlags(cmd)
 	cmd.PersistentFlags().Bool("json", false, "print JSON instead of a table")
 	return cmd
@@ -37,7 +38,7 @@ func listArtifacts(cmd *cobra.Command, _ []string) error {
 			if len(a.Deltas) > 0 {
 				deltas = strconv.Itoa(len(a.Deltas))
 			}
-			rows = append(rows, []string{a.Name, a.Version, api.Bytes(length).String(), api.Bytes(a.Length).String(), deltas, cli.Ago(a.PublishedAt), a.OriginNode, cli.ClippedTo(13, sum), cli.OrDash(a.PublishedBy)})
+			rows = append(rows, []string{a.Name, a.Version, api.Bytes(length).String(), api.Bytes(a.Length).String(), deltas, cli.Ago(a.PublishedAt), a.OriginNode, text.Clip(sum, 13), cli.OrDash(a.PublishedBy)})
 		}
 		return cli.PrintTable(cmd.OutOrStdout(), "No artifacts are published. Publish one with: redflag publish FILE --name NAME --version VERSION",
 			[]string{"ARTIFACT", "VERSION", "SIZE", "DOWNLOAD", "DELTAS", "PUBLISHED", "VIA", "SHA256", "BY"}, rows)

@@ -153,12 +153,4 @@ func Plain(v any) string {
 }
 
 // Clipped truncates a table cell to 60 bytes: a selector can name thousands of agents.
-func Clipped(s string) string { return ClippedTo(60, s) }
-
-// ClippedTo truncates s to the number of bytes given by most.
-func ClippedTo(most int, s string) string {
-	if len(s) <= most {
-		return s
-	}
-	return text.Head(s, most-1) + "…"
-}
+func Clipped(s string) string { return text.Clip(s, 60) }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"redflag/internal/base/text"
 )
 
 // Problem is something that needs a person.
@@ -36,13 +38,13 @@ func PrintOverview(w io.Writer, verdict string, facts []Fact, problems []Problem
 	var out strings.Builder
 	out.WriteString(hanging("", Plain(verdict), width) + "\n")
 	for _, f := range facts {
-		out.WriteString(hanging(fmt.Sprintf("%-18s", f.Name), ClippedTo(longestText, Plain(f.Text)), width))
+		out.WriteString(hanging(fmt.Sprintf("%-18s", f.Name), text.Clip(Plain(f.Text), longestText), width))
 	}
 	if len(problems) > 0 {
 		out.WriteByte('\n')
 	}
 	for _, p := range problems[:min(len(problems), shownProblems)] {
-		out.WriteString(hanging("- ", ClippedTo(longestText, Plain(p.Summary)), width))
+		out.WriteString(hanging("- ", text.Clip(Plain(p.Summary), longestText), width))
 		if p.Advice != "" {
 			out.WriteString(hanging("  next: ", Plain(p.Advice), width))
 		}

@@ -9,6 +9,7 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/keys"
+	"redflag/internal/base/text"
 	"redflag/node/snapshots"
 )
 
@@ -76,7 +77,7 @@ histories in /var/tmp, or in TMPDIR.`,
 			return cli.Print(cmd, c, func(c snapshots.Contents) error {
 				missing := ""
 				if len(c.Missing) > 0 {
-					missing = fmt.Sprintf("; %d missing: the backup does not contain the published file of %s", len(c.Missing), cli.ClippedTo(200, strings.Join(c.Missing, ", ")))
+					missing = fmt.Sprintf("; %d missing: the backup does not contain the published file of %s", len(c.Missing), text.Clip(strings.Join(c.Missing, ", "), 200))
 				}
 				return cli.Printf(cmd, "%s  it can be restored, with %s%s\n", backupText(&c), cli.Counted(c.Payloads, "payload"), missing)
 			})

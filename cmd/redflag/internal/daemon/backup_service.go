@@ -9,6 +9,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/base/text"
 	"redflag/node/replica"
 	"redflag/node/snapshots"
 )
@@ -41,7 +42,7 @@ func dailyBackup(cmd *cobra.Command, dataDir, dir string) error {
 		err = snapshots.RecordBackup(ctx, dataDir)
 	}
 	if err != nil {
-		if _, unreported := snapshots.ReportDaily(ctx, dataDir, replica.DailyBackup{Error: cli.ClippedTo(300, err.Error())}); unreported != nil {
+		if _, unreported := snapshots.ReportDaily(ctx, dataDir, replica.DailyBackup{Error: text.Clip(err.Error(), 300)}); unreported != nil {
 			cli.PrintWarning(cmd, "the backup failed, and redflag status may not show this, because the failure could not be reported to the node: "+cli.Plain(unreported))
 		}
 		return err
@@ -63,8 +64,6 @@ func awaitNode(ctx context.Context, dataDir string, every time.Duration, done fu
 			return stage, nil
 		case err == nil:
 			lastSeen = time.Now()
-		case api.CodeOf(err) == api.CodeNotFound:
-			return stage, api.Errorf(api.CodeConflict, "the node still runs an earlier version of RedFlag, which does not support the daily backup").WithHint("restart the node with sudo systemctl restart redflag-node, and try again")
 		case time.Since(lastSeen) > nodePatience:
 			return stage, api.Errorf(api.CodeUnavailable, "the node does not answer: %v", err).WithHint(readNodeLog)
 		}

@@ -13,6 +13,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/base/text"
 	"redflag/internal/net/meter"
 )
 
@@ -75,7 +76,7 @@ func printSiteFacts(w io.Writer, s *api.SiteDetail) {
 	}
 	fact("site", s.Name)
 	fact("region", s.Region)
-	fact("machines", fmt.Sprintf("%d of %d online: %s", s.Online, s.Machines, cli.ClippedTo(200, strings.Join(s.Agents, ", "))))
+	fact("machines", fmt.Sprintf("%d of %d online: %s", s.Online, s.Machines, text.Clip(strings.Join(s.Agents, ", "), 200)))
 	fact("nodes", strings.Join(s.Nodes, ", "))
 	fact("conditions", cli.ConditionCounts(s.Conditions))
 	if s.Lacks.Versions > 0 {

@@ -12,6 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/base/text"
 )
 
 func newAuditCommand() *cobra.Command {
@@ -68,7 +69,7 @@ correlation id.`,
 			}
 			var rows [][]string
 			for _, r := range kept {
-				rows = append(rows, []string{fmt.Sprint(r.Seq), cli.Stamp(r.At), r.Who, cli.ClippedTo(200, r.Words()), cli.OrDash(r.From)})
+				rows = append(rows, []string{fmt.Sprint(r.Seq), cli.Stamp(r.At), r.Who, text.Clip(r.Words(), 200), cli.OrDash(r.From)})
 			}
 			return cli.PrintTable(cmd.OutOrStdout(), "No records match.", []string{"SEQ", "AT", "WHO", "WHAT", "FROM"}, rows)
 		}),

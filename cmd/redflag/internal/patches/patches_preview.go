@@ -13,6 +13,7 @@ import (
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/rollouts"
+	"redflag/internal/base/text"
 	"redflag/internal/net/meter"
 	"redflag/internal/wire/waits"
 	"redflag/policy/blocked"
@@ -313,11 +314,8 @@ func membersOf(a drafting.Answer) string { return machines(a.Agents) + " (" + so
 
 func machines(n int) string { return cli.Counted(n, "machine") }
 
-// someOf names the first entries of a list.
+// someOf names the first entries of a list, which a node may have shortened.
 func someOf(agents []string) string {
 	const shown = 5
-	if len(agents) <= shown {
-		return cli.Plain(strings.Join(agents, ", "))
-	}
-	return someOf(agents[:shown]) + " and others"
+	return cli.Plain(text.Some(agents, text.Uncounted, shown))
 }

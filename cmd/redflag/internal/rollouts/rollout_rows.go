@@ -6,12 +6,13 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/base/text"
 )
 
 var rolloutColumns = []string{"ROLLOUT", "WHAT", "TO", "STATE", "AGENTS", "CREATED"}
 
 func rolloutRow(r api.Rollout) []string {
-	to := cli.ClippedTo(24, r.Selector.String())
+	to := text.Clip(r.Selector.String(), 24)
 	if r.Kind == api.KindRehearsePatches { // nobody has typed its selector
 		to = "-"
 	}
