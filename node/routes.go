@@ -3,9 +3,11 @@ package node
 import (
 	"net/http"
 	"slices"
+	"strconv"
 
 	"redflag/api"
 	"redflag/internal/deltas/deltaproto"
+	"redflag/internal/wire/protocol"
 	"redflag/node/dashboard"
 	"redflag/node/web"
 	"redflag/trust/pki"
@@ -52,11 +54,20 @@ func (n *Node) apiRoutes() http.Handler {
 		if r.Caller != web.Anybody {
 			h = n.health.ExplainLostQuorum(h)
 		}
-		mux.Handle(r.Pattern, n.web.Route(r, h))
+		mux.Handle(r.Pattern, n.withLevel(n.web.Route(r, h)))
 	}
-	mux.Handle("/v1/", n.web.Serve(web.MaxSmallBody, notFound))
+	mux.Handle("/v1/", n.withLevel(n.web.Serve(web.MaxSmallBody, notFound)))
 	mux.Handle("/", web.Bounded(dashboard.Reaching(n.signIn.TokenOrigins)))
 	return mux
+}
+
+// withLevel states the cluster's level in each answer, which saves the CLI from asking for it. A node that has
+// no state yet will have at least the floor.
+func (n *Node) withLevel(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(protocol.HeaderLevel, strconv.Itoa(max(n.replica.State().Level(), protocol.Floor)))
+		next.ServeHTTP(w, r)
+	})
 }
 
 // admit wraps a route's handler in the check of who is calling. Handlers never check this themselves.

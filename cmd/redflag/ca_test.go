@@ -22,7 +22,7 @@ import (
 // changes nothing without a yes.
 func TestForcedRotationAsks(t *testing.T) {
 	advanced := 0
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	srv := httptest.NewServer(asNode(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost {
 			advanced++
 		}
@@ -54,7 +54,7 @@ func TestForcedRotationAsks(t *testing.T) {
 }
 
 func TestCredentialThatHasMissedARotation(t *testing.T) {
-	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _ = cli.PrintJSON(w, api.CAStatus{}) }))
+	srv := httptest.NewServer(asNode(func(w http.ResponseWriter, _ *http.Request) { _ = cli.PrintJSON(w, api.CAStatus{}) }))
 	defer srv.Close()
 	authorityOf := func(cluster string) string {
 		a, err := pki.NewAuthority(cluster, time.Now())

@@ -24,7 +24,7 @@ func TestShortIDs(t *testing.T) {
 			{"id": "r-01K9AAAAAAAAAAAAAAAAAAAAAA"}, {"id": "r-01K9AAAAAAAAAAAAAAAAAAAAAA.1"}, {"id": "r-01K8BBBBBBBBBBBBBBBBBBBBBB"}, {"id": "r-canary"},
 		},
 	}
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := httptest.NewServer(asNode(func(w http.ResponseWriter, r *http.Request) {
 		_ = json.NewEncoder(w).Encode(map[string]any{"items": lists[r.URL.Path]})
 	}))
 	defer server.Close()

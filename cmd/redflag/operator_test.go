@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strconv"
 	"testing"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/internal/wire/protocol"
 )
 
 // operators answers like a node that knows the admin ada, and returns a function that runs
@@ -29,10 +31,18 @@ func operators(t *testing.T, create http.HandlerFunc) (credential string, run fu
 	return commandAgainst(t, mux, "operator")
 }
 
+// asNode states a level in each answer, as a node does.
+func asNode(answer http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(protocol.HeaderLevel, strconv.Itoa(protocol.Floor))
+		answer(w, r)
+	}
+}
+
 // commandAgainst serves a node's routes, and returns a function that runs a command against them as ada.
 func commandAgainst(t *testing.T, node http.Handler, command string) (credential string, run func(args ...string) error) {
 	t.Helper()
-	server := httptest.NewServer(node)
+	server := httptest.NewServer(asNode(node.ServeHTTP))
 	t.Cleanup(server.Close)
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	t.Setenv("XDG_CACHE_HOME", t.TempDir())

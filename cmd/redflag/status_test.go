@@ -33,7 +33,7 @@ func TestStatusFailsForAProblemOnlyOnRequest(t *testing.T) {
 			"/v1/events":       api.EventList{Items: c.events},
 			"/v1/upcoming":     api.Upcoming{Policies: []api.PolicyStatus{{Name: "monthly"}}},
 		}
-		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		node := httptest.NewServer(asNode(func(w http.ResponseWriter, r *http.Request) {
 			_ = cli.PrintJSON(w, answers[r.URL.Path])
 		}))
 		t.Cleanup(node.Close)

@@ -136,13 +136,15 @@ func newClient(cred identity.Credential, network sockets.Network) (*api.Client, 
 	if len(cred.Servers) > 1 {
 		patience = 5 * time.Second // after this time, the next server is tried
 	}
-	return &api.Client{
+	check := &floorCheck{next: &http.Transport{
+		DialContext:     (&outbound.Dialer{Uploads: true, Sockets: network, Patience: func(string) time.Duration { return patience }}).DialContext,
+		TLSClientConfig: conf, TLSHandshakeTimeout: patience, ResponseHeaderTimeout: 2 * time.Minute,
+	}}
+	check.client = &api.Client{
 		Servers: cred.Servers, Key: cred.Key, Bearer: cred.Token,
 		// This bounds the wait for an answer, not the time that an upload takes.
 		Timeout: 30 * time.Second,
-		HTTP: &http.Client{Transport: &http.Transport{
-			DialContext:     (&outbound.Dialer{Uploads: true, Sockets: network, Patience: func(string) time.Duration { return patience }}).DialContext,
-			TLSClientConfig: conf, TLSHandshakeTimeout: patience, ResponseHeaderTimeout: 2 * time.Minute,
-		}},
-	}, nil
+		HTTP:    &http.Client{Transport: check},
+	}
+	return check.client, nil
 }

@@ -33,10 +33,13 @@ type jobSession struct {
 	session Session
 }
 
-// keepSignedIn makes a client outlast its session.
+// keepSignedIn makes a client of newClient outlast its session. The session is below the floorCheck, so that it signs
+// that one's requests too.
 func keepSignedIn(client *api.Client, at *identity.SignIn, s Session) {
+	plain := &http.Client{Transport: PlainTransport(client)}
+	session := &jobSession{at: at, servers: client.Servers, timeout: client.Timeout, next: plain, session: s}
 	client.HTTP = &http.Client{
-		Transport: &jobSession{at: at, servers: client.Servers, timeout: client.Timeout, next: client.HTTP, session: s},
+		Transport: &floorCheck{next: session, client: client},
 		// Otherwise a node could have another request signed, by a redirect.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
@@ -44,10 +47,14 @@ func keepSignedIn(client *api.Client, at *identity.SignIn, s Session) {
 
 // PlainTransport returns the transport of a client for requests of others, which must not get a job's signature.
 func PlainTransport(client *api.Client) http.RoundTripper {
-	if j, ok := client.HTTP.Transport.(*jobSession); ok {
-		return j.next.Transport
+	transport := client.HTTP.Transport
+	if c, ok := transport.(*floorCheck); ok {
+		transport = c.next
 	}
-	return client.HTTP.Transport
+	if j, ok := transport.(*jobSession); ok {
+		transport = j.next.Transport
+	}
+	return transport
 }
 
 // RoundTrip implements http.RoundTripper.
@@ -63,12 +70,7 @@ func (j *jobSession) RoundTrip(req *http.Request) (*http.Response, error) {
 }
 
 func (j *jobSession) authorize(req *http.Request) error {
-	// The request's values are left out: by its trace, a connection for the sign-in would count as a change that was sent.
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	stop := context.AfterFunc(req.Context(), cancel)
-	defer stop()
-	key, err := j.key(ctx)
+	key, err := j.key(withoutValues{req.Context()})
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"redflag/api"
 	"redflag/internal/oidc/idtoken"
 	"redflag/internal/testing/testissuer"
+	"redflag/internal/wire/protocol"
 	"redflag/node/identity"
 )
 
@@ -22,6 +24,7 @@ func TestJobRenewsAnExpiredSessionButNoRevokedOne(t *testing.T) {
 	require.NoError(t, err)
 	var signIns atomic.Int32
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(protocol.HeaderLevel, strconv.Itoa(protocol.Floor))
 		var answer any = r.Header.Get("Authorization")
 		switch r.URL.Path {
 		case "/job":

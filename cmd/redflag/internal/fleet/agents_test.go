@@ -5,6 +5,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/wire/protocol"
 )
 
 func TestAgentRow(t *testing.T) {
@@ -45,7 +47,10 @@ func TestVersionsWithoutARolloutAreShownInWords(t *testing.T) {
 func runAgents(t *testing.T, agent string, args ...string) (stdout, stderr string) {
 	t.Helper()
 	answers := map[string]string{"/v1/agents": `{"items":[` + agent + `]}`, "/v1/agents/a1": agent, "/v1/agents/a1/history": "[]"}
-	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = w.Write([]byte(answers[r.URL.Path])) }))
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set(protocol.HeaderLevel, strconv.Itoa(protocol.Floor))
+		_, _ = w.Write([]byte(answers[r.URL.Path]))
+	}))
 	t.Cleanup(node.Close)
 	credential := filepath.Join(t.TempDir(), "operator.json")
 	require.NoError(t, os.WriteFile(credential, []byte(`{"token":"t","servers":["`+node.URL+`"]}`), 0o600))
