@@ -72,7 +72,7 @@ type Acceptance struct {
 // Exclusion is an Acceptance with Exclude that is in force.
 type Exclusion struct {
 	Acceptance
-	// OldAgents lists some of its machines whose agent is too old to leave a package out of a patch set.
+	// OldAgents lists some of its machines whose agent must be updated before it can leave a package out of a patch set.
 	OldAgents []string `json:"old_agents,omitempty"`
 	// Waiting lists the rollouts that wait on such machines, because their sets have an excluded version.
 	Waiting []string `json:"waiting,omitempty"`

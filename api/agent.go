@@ -21,7 +21,7 @@ type Agent struct {
 	EnrolledRegion string `json:"enrolled_region,omitempty" cbor:"42,keyasint,omitempty"`
 
 	Presence *Presence `json:"presence,omitempty" cbor:"-"`
-	// Condition says whether the machine is all right. Nodes of earlier versions send none.
+	// Condition says whether the machine is all right.
 	Condition *Condition `json:"condition,omitempty" cbor:"-"`
 	// Inventory is the result of the last scan. Listings omit it.
 	Inventory *Inventory `json:"inventory,omitempty" cbor:"-"`
@@ -68,7 +68,7 @@ type Presence struct {
 	// Copies has the addresses of the processes that poll with the identity of this
 	// agent, if there are several: its data directory was copied.
 	Copies []string `json:"copies,omitempty"`
-	// Protocol is that of PollRequest, also for earlier agents. It is 0 if the node is of an earlier version.
+	// Protocol is that of PollRequest, or what the node has derived for an agent that sends none.
 	Protocol int `json:"protocol,omitempty"`
 	// SettingsVersion is that of the settings that the agent had.
 	SettingsVersion uint64 `json:"settings_version,omitempty"`
@@ -122,7 +122,7 @@ func (m *Machine) Validate() error {
 type Waiting struct {
 	CommandID string `json:"command_id"`
 	Reason    string `json:"reason"`
-	// Code is empty if the node is of an earlier version.
+	// Code says the same as Reason, to programs.
 	Code WaitCode `json:"code,omitempty"`
 	// Machine is that of Wait.
 	Machine string `json:"machine,omitempty"`
@@ -158,7 +158,7 @@ type Progress struct {
 	Transfer  Transfer `json:"transfer"`
 	// Waiting says why the command cannot continue at the moment, such as a full disk.
 	Waiting string `json:"waiting,omitempty"`
-	// Code is that of Waiting. Earlier agents send none.
+	// Code is that of Waiting.
 	Code WaitCode `json:"code,omitempty"`
 	// Change is an announcement that no node has answered yet; see Command.Announce.
 	Change *Change `json:"change,omitempty"`
@@ -189,7 +189,8 @@ const MaxReports = 64
 
 // PollRequest is everything that an agent tells a node, in one request.
 type PollRequest struct {
-	// Protocol says what the agent can do. It rises with each release that adds to that; earlier agents send none.
+	// Protocol says what the agent can do. It rises with each release that adds to that. An agent that sends none
+	// gets only its own update.
 	Protocol     int         `json:"protocol,omitempty"`
 	AgentVersion string      `json:"agent_version"`
 	Activity     Activity    `json:"activity"`

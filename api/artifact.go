@@ -54,7 +54,7 @@ type Delta struct {
 }
 
 // CompactDelta is a second file for a delta, which is shorter and takes longer to apply. It has no TUF target of its
-// own, because versions up to 1.0.0 refuse metadata with a path that they do not know.
+// own, because every agent must be able to read the metadata of its own update, and some refuse an unknown form of path.
 type CompactDelta struct {
 	Length      int64  `json:"length" cbor:"1,keyasint"`       // of the patch, in bytes
 	SHA256      string `json:"sha256" cbor:"2,keyasint"`       // of the patch

@@ -73,7 +73,7 @@ func (i *Inventory) Caveat() Caveat {
 		return i.Blind
 	case i.Blind.Cause != "": // of a later agent, or one that is not for an agent to state
 		return Caveat{CaveatScanFailed, i.Blind.Cause.Words() + ": " + i.Blind.Reason}
-	case !i.Refreshed.IsZero() && i.At.Sub(i.Refreshed) > EvidenceLife: // earlier agents do not set Blind
+	case !i.Refreshed.IsZero() && i.At.Sub(i.Refreshed) > EvidenceLife: // a stored scan may lack Blind
 		return Caveat{CaveatOldLists, "the package lists were last refreshed on " + i.Refreshed.UTC().Format(time.DateOnly)}
 	case i.Restart() != "":
 		return Caveat{CaveatRestart, i.Restart()}

@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
-	"reflect"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -54,6 +53,12 @@ type Client struct {
 	member bool // see MemberClient
 	// answered is the index in Servers of the one that has answered last.
 	answered atomic.Int64
+}
+
+// MemberClient returns a client for an agent or a node, with the base URLs of its servers. Its errors name no flags
+// of the CLI.
+func MemberClient(h *http.Client, servers ...string) *Client {
+	return &Client{Servers: servers, HTTP: h, member: true}
 }
 
 // Server returns the base URL of the server that has answered last, or the first one. It
@@ -107,14 +112,10 @@ func (c *Client) Do(ctx context.Context, method, path string, in, out any) error
 		}
 	}
 	return c.each(ctx, method, func(server string) error {
-		switch {
-		case in == nil:
+		if in == nil {
 			return c.try(ctx, method, server+path, nil, 0, out)
-		case c.member:
-			return c.tryKnown(ctx, method, path, receiver{server, reflect.TypeOf(in)}, body, out)
-		default:
-			return asTooOld(c.try(ctx, method, server+path, bytes.NewReader(body), int64(len(body)), out), server)
 		}
+		return c.try(ctx, method, server+path, bytes.NewReader(body), int64(len(body)), out)
 	})
 }
 

@@ -43,11 +43,6 @@ func (n *NoDelta) All() []*int64 {
 	return []*int64{&n.Off, &n.FastLink, &n.NoBase, &n.NoGain, &n.Unable, &n.Failed, &n.Compressor}
 }
 
-// Counts returns the first six of All.
-//
-// Deprecated: Use All.
-func (n *NoDelta) Counts() [6]*int64 { return [6]*int64(n.All()) }
-
 func (n *NoDelta) add(other NoDelta, sign int64) {
 	for i, count := range other.All() {
 		*n.All()[i] += sign * *count

@@ -41,10 +41,6 @@ type Token struct {
 // agent enrols with it, so that a rollout can select the machines for which a payload was built.
 const LabelArch = "arch"
 
-// AnyLabel in AllowLabels allows a machine to choose any label. It appears only in tokens created by
-// earlier versions, which did not restrict labels.
-const AnyLabel = "*"
-
 // CheckMember returns a CodeDenied error unless a member with this ID, region and labels
 // can enrol with the token. Selectors, settings and pools go by these, so a machine must
 // not choose them freely.
@@ -151,7 +147,7 @@ type EnrolContact struct {
 	Region      string   `json:"region"`      // the token's region, or else the answering node's
 	Nodes       []string `json:"nodes"`       // mesh addresses, the nearest first
 	Certificate string   `json:"certificate"` // the cluster's CA certificate, in PEM
-	// Version is that of the answering node. Nodes up to 1.0.0 leave it out.
+	// Version is that of the answering node.
 	Version string `json:"version,omitempty"`
 	// AgentID is the only ID with which a machine can enrol, if the token is for a replacement.
 	AgentID string `json:"agent_id,omitempty"`
@@ -199,8 +195,7 @@ type EnrolNodeRequest struct {
 	MeshAddr string `json:"mesh_addr"`
 	NonVoter bool   `json:"non_voter,omitempty"`
 	CSR      []byte `json:"csr"`
-	// Level is the highest entry level that the node supports. Versions that do not send it
-	// support level 8 at most.
+	// Level is the highest entry level that the node supports.
 	Level int `json:"level,omitempty"`
 }
 
@@ -234,7 +229,7 @@ type TrustStatus struct {
 	Seen map[string]SignedVersions `json:"seen,omitempty"`
 	// FirstLevel is the level of the cluster's log when it got its first root, or 0 if that was 10 or less.
 	FirstLevel int `json:"first_level,omitempty"`
-	// Level is the level of the cluster's log. Nodes of earlier versions send none.
+	// Level is the level of the cluster's log.
 	Level int `json:"level,omitempty"`
 }
 
@@ -246,7 +241,7 @@ type RoleStatus struct {
 	Keys []string `json:"keys"`
 	// MinVersion is the lowest version that the next metadata may have, after a restore from a backup.
 	MinVersion int64 `json:"min_version,omitempty"`
-	// Level is that of TrustStatus. Nodes up to 1.1.0 do not send it.
+	// Level is that of TrustStatus.
 	Level int `json:"level,omitempty"`
 }
 

@@ -35,14 +35,10 @@ func (e *Error) WithReason(reason Reason) *Error {
 	return &c
 }
 
-// ReasonOf returns the reason of the first Error in err's chain, or "" if it has none. It also recognises the
-// errors of versions up to 1.1.0, which send no reason.
+// ReasonOf returns the reason of the first Error in err's chain, or "" if it has none.
 func ReasonOf(err error) Reason {
-	if err == nil {
-		return ""
-	}
-	if e, ok := errors.AsType[*Error](err); ok && e.Reason != "" {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Reason
 	}
-	return reasonOfText(CodeOf(err), err.Error())
+	return ""
 }

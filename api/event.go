@@ -21,8 +21,7 @@ type FleetEvent struct {
 	Summary string `json:"summary"`
 	// Advice is the next step, and at most one alternative.
 	Advice string `json:"advice,omitempty"`
-	// Incident is the same for all events that have one cause, such as a halt and the versions that it blocks. Nodes up
-	// to 1.1.0 send none.
+	// Incident is the same for all events that have one cause, such as a halt and the versions that it blocks.
 	Incident string `json:"incident,omitempty" cbor:"-"`
 	// Secondary means that another unresolved event stands for the incident.
 	Secondary bool `json:"secondary,omitempty" cbor:"-"`

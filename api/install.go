@@ -68,17 +68,16 @@ type Install struct {
 	UnpackedSize  int64 `json:"unpacked_size,omitempty"`
 	UnpackedFiles int   `json:"unpacked_files,omitempty"`
 	// Restart names the systemd services that the machine restarts before the checks, and after a rollback.
-	// Agents up to 1.1.0 would ignore it, so nodes do not send them such a version.
 	Restart []string `json:"restart,omitempty"`
 	// Checks must all pass within CheckWithin after the install, or the machine
 	// rolls back to the previous version.
 	Checks      []HealthCheck `json:"checks,omitempty"`
 	CheckWithin Duration      `json:"check_within,omitempty"`
 	// ContactWithin is the time after the install within which a machine that was online must reach a node. Otherwise
-	// it rolls back, unless its own network works as before. Zero means no such check. Agents up to 1.0.0 ignore it.
+	// it rolls back, unless its own network works as before. Zero means no such check.
 	ContactWithin Duration `json:"contact_within,omitempty"`
 	// CheckServices makes a machine undo an InstallPatches after which a service or a container has died, until the
-	// soak ends. Agents up to 1.1.0 ignore it.
+	// soak ends.
 	CheckServices bool `json:"check_services,omitempty"`
 	// StepTimeout limits each run of a script, a package manager or a module.
 	StepTimeout Duration `json:"step_timeout,omitempty"`

@@ -47,7 +47,7 @@ type PackageUpdate struct {
 // kernel. Inventory.Pending does not count it.
 func (u *PackageUpdate) New() bool { return u.Installed == "" }
 
-// Cause returns why the update is kept back, or "". Earlier agents only set Held.
+// Cause returns why the update is kept back, or "". A stored scan may have only Held.
 func (u *PackageUpdate) Cause() KeptCause {
 	if u.Kept == "" && u.Held {
 		return KeptHold

@@ -15,7 +15,7 @@ type Link struct {
 	// Unreachable has the IDs of some agents of the site that accept no connection from this machine.
 	Unreachable []string `json:"unreachable,omitempty"`
 	// Deltas names the form in which the machine wants the deltas of packages, so that nodes can make and price them
-	// ahead. Agents up to 1.0.0 name none, and know only the first format.
+	// ahead.
 	Deltas string `json:"deltas,omitempty"`
 	// Addrs are the machine's own IP addresses.
 	Addrs []string `json:"addrs,omitempty"`
@@ -33,7 +33,7 @@ type LinkMeter struct {
 	Bytes [5][2]int64 `json:"bytes"`
 	// Files is the size of the files that the machine has got, in whichever way.
 	Files int64 `json:"files"`
-	// NoDelta counts those of the files that have come whole, by reason. Agents up to 1.1.0 leave it out.
+	// NoDelta counts those of the files that have come whole, by reason.
 	NoDelta NoDelta `json:"no_delta,omitzero"`
 	// Rate is how fast downloads have reached the site, in bits per second; 0 if unknown.
 	Rate int64 `json:"rate"`

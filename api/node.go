@@ -43,8 +43,6 @@ type NodeAddr struct {
 	RTT  Duration `json:"rtt,omitempty"`
 	// OnDemand is as in Health. Only machines that poll the node should fetch through it.
 	OnDemand bool `json:"on_demand,omitempty"`
-	// Deprecated: nodes never set NonVoter. Use Node.NonVoter.
-	NonVoter bool `json:"non_voter,omitempty"`
 }
 
 // Health is a node's full report on itself.

@@ -46,13 +46,13 @@ type PackageList struct {
 	Items    []PackageUse `json:"items"`
 	Next     string       `json:"next,omitempty"`
 	// Incomplete counts the selected agents that may have a package which the list lacks, by reason.
-	// An agent can count for several. It is nil if the node is too old to know. Later versions may add reasons.
+	// An agent can count for several. Later versions may add reasons.
 	//
 	//	not_scanned        no scan has listed the machine's images, or an engine has not answered
 	//	no_package_manager the machine has none that RedFlag can read
 	//	no_recent_scan     the machine's list may be older than EvidenceLife
 	//	cut                the machine's list of packages or images has reached its limit
-	//	no_source_version  the agent is too old to report versions of sources, so those of the binaries were compared
+	//	no_source_version  the agent has not reported versions of sources, so those of the binaries were compared
 	//	no_tag             the machine has a selected image only by digest, so no tag could be compared
 	Incomplete map[string]int `json:"incomplete"`
 }

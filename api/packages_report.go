@@ -25,7 +25,7 @@ func (p Package) Line() string {
 }
 
 // SourceEntry returns the element of a list that holds the version of p's source. That version has a line
-// of its own because earlier nodes refuse lines with more fields. Name identifies p, and no package has it.
+// of its own, so that all lines of a list have the same fields. Name identifies p, and no package has it.
 //
 // An agent that knows these versions sends at least one entry, and one for each package with a SourceVersion.
 func (p Package) SourceEntry() Package {

@@ -90,7 +90,7 @@ type PatchAgent struct {
 
 // Restart says why the machine or one of its services has to restart to use installed updates, or is "".
 func (a *PatchAgent) Restart() string {
-	if a.Caveat.Cause == CaveatRestart { // nodes up to 1.1.0 send no Services
+	if a.Caveat.Cause == CaveatRestart { // Services may have only the first
 		return a.Caveat.Reason
 	}
 	return (&Inventory{Reboot: a.Reboot, Services: a.Services}).Restart()

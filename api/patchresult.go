@@ -30,14 +30,14 @@ type PatchResult struct {
 	// Unused are old kernels and other packages that are removed because nothing needs them any more.
 	Unused []PackageChange `json:"unused,omitempty" cbor:"8,keyasint,omitempty"`
 	// Tried says whether the machine runs the set: it has one of its packages at the set's version, and has not left
-	// out a restart for its kernel. Agents of earlier versions do not say.
+	// out a restart for its kernel. A stored result may not say.
 	Tried *bool `json:"tried,omitempty" cbor:"9,keyasint,omitempty"`
 	// Saves says that the machine saves the packages that it replaces, for a rollback. Unsaved are those that it
 	// cannot save; their Version is the installed one. Other packages return only if a source still has them.
 	// Without Saves, a rehearsal lists in Unsaved what a rollback would not undo, added packages too.
 	Saves   bool          `json:"saves,omitempty" cbor:"10,keyasint,omitempty"`
 	Unsaved []KeptPackage `json:"unsaved,omitempty" cbor:"11,keyasint,omitempty"`
-	// Versions is nil for a rehearsal, for a rollback, and from agents of earlier versions.
+	// Versions is nil for a rehearsal and for a rollback, and can be nil in a stored result.
 	Versions *PatchVersions `json:"versions,omitempty" cbor:"12,keyasint,omitempty"`
 	// Unhealthy names a service or a health check that an earlier change has broken, and that still fails. Such a
 	// machine proves nothing.

@@ -23,10 +23,10 @@ type PatchSet struct {
 	// only the replaced versions needed.
 	RemoveUnused bool `json:"remove_unused,omitempty"`
 	// RebootForServices makes RebootIfNeeded also restart a machine whose services still run replaced code after the
-	// install. Agents up to 1.0.0 ignore it.
+	// install.
 	RebootForServices bool `json:"reboot_for_services,omitempty"`
-	// Closed means that Packages also includes the new packages that the updates need. Sets created by
-	// earlier versions do not include them, so machines take new packages from Indexes.
+	// Closed means that Packages also includes the new packages that the updates need. For a signed set
+	// without it, machines take new packages from Indexes.
 	Closed bool `json:"closed,omitempty"`
 	// Skipped are package sources of the machines that are not in Indexes.
 	Skipped []SkippedSource `json:"skipped,omitempty"`

@@ -34,8 +34,8 @@ func (p *PatchSet) validateUpgrade() error {
 	return nil
 }
 
-// patchSetFile is a PatchSet as agents get it. The indexes of a release upgrade have a key of their own. Agents up to 1.0.0
-// would ignore Upgrade and install a part of such a set, but they reject a set without indexes.
+// patchSetFile is a PatchSet as agents get it. The indexes of a release upgrade have a key of their own. Signed sets
+// have this form, and a reader that ignores Upgrade finds no indexes, so it cannot install a part of such a set.
 type patchSetFile struct {
 	PatchSet
 

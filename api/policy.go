@@ -19,7 +19,7 @@ type PolicyReport struct {
 	Failure  PolicyProblem   `json:"failure,omitzero" cbor:"7,keyasint,omitzero"`
 	LeftOut  PolicyProblem   `json:"left_out,omitzero" cbor:"8,keyasint,omitzero"`
 	Warnings []PolicyProblem `json:"warnings,omitempty" cbor:"9,keyasint,omitempty"`
-	// Computer is the host name of the timer. Timers up to 1.1.0 send neither it nor the fields below.
+	// Computer is the host name of the timer. A stored report may lack it and the fields below.
 	Computer string `json:"computer,omitempty" cbor:"10,keyasint,omitempty"`
 	// FirstWave is the first wave of the policy's rollouts, if they have waves.
 	FirstWave *Wave `json:"first_wave,omitempty" cbor:"11,keyasint,omitempty"`
@@ -56,7 +56,7 @@ func (p *PolicyStatus) Timer() PolicyTimer { return PolicyTimer{By: p.By, Comput
 type PolicyTimer struct {
 	// By is the operator whose credential the timer uses.
 	By string `json:"by" cbor:"1,keyasint"`
-	// Computer is its host name; empty for a timer up to 1.1.0.
+	// Computer is its host name, if the timer has reported that.
 	Computer string `json:"computer,omitempty" cbor:"2,keyasint,omitempty"`
 }
 

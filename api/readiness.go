@@ -31,7 +31,7 @@ type Readiness struct {
 	NoSafetyNet []string `json:"no_safety_net,omitempty"`
 	// NotEnabled names the running services that a reboot would end, because they are not enabled.
 	NotEnabled []string `json:"not_enabled,omitempty"`
-	// MayNotPatch reports that the agent lacks the permission to install packages. Agents up to 1.0.0 do not report it.
+	// MayNotPatch reports that the agent lacks the permission to install packages.
 	MayNotPatch bool `json:"may_not_patch,omitempty"`
 }
 

@@ -56,7 +56,7 @@ type Rollout struct {
 	Partial bool `json:"partial,omitempty"`
 	// Renews means that ExpiresAt moves on for as long as a wave is unopened or an agent that is online has not finished.
 	Renews bool `json:"renews,omitempty"`
-	// Reason says why the rollout is paused or halted, and Cause says the same to programs. Nodes up to 1.0.0 send no Cause.
+	// Reason says why the rollout is paused or halted, and Cause says the same to programs.
 	Reason string       `json:"reason,omitempty"`
 	Cause  RolloutCause `json:"cause,omitempty"`
 	// RollbackOf is the rollout that this one undoes. RetryOf is the failed command
@@ -100,7 +100,7 @@ type Rollout struct {
 	Ready int `json:"ready,omitempty"`
 	// Concerns lists the first twenty agents that are or were silent or unwell, the worst first.
 	Concerns []Concern `json:"concerns,omitempty"`
-	// MovedAt is when the rollout last made progress; zero in rollouts of earlier versions.
+	// MovedAt is when the rollout last made progress; zero if that is not known.
 	MovedAt time.Time `json:"moved_at,omitzero"`
 	// Waiting says in one line what an unfinished rollout is waiting for.
 	Waiting string `json:"waiting,omitempty"`
@@ -227,8 +227,8 @@ type Plan struct {
 	// MaxFailurePercent halts the rollout when a larger part of a wave has failed;
 	// 0 means never.
 	MaxFailurePercent int `json:"max_failure_percent,omitempty" cbor:"4,keyasint,omitempty"`
-	// Dynamic is only set in requests from earlier versions. It adds agents that
-	// match the selector later. Today every installed version is assigned to them.
+	// Dynamic adds the agents that match the selector later, until the rollout expires. An install
+	// does not need it, because its version is assigned to them.
 	Dynamic bool     `json:"dynamic,omitempty" cbor:"5,keyasint,omitempty"`
 	Windows []Window `json:"windows,omitempty" cbor:"6,keyasint,omitempty"`
 	Gates   Gates    `json:"gates" cbor:"7,keyasint"`
@@ -260,13 +260,13 @@ type Plan struct {
 	NoTurns bool `json:"no_turns,omitempty" cbor:"19,keyasint,omitempty"`
 	// IgnoreWindows lifts SettingWindows, Windows and FetchWindows for 24 hours from the creation of this rollout or of a
 	// retry, but not for follow-ups. It needs the role admin, as that setting does. Freezes, holds and an agent's own windows
-	// still count, and agents up to 1.1.0 ignore it.
+	// still count.
 	IgnoreWindows bool `json:"ignore_windows,omitempty" cbor:"20,keyasint,omitempty"`
 	// IgnoreWindowsUntil is when IgnoreWindows ends. Nodes set it in their answers; leave it out of a request.
 	IgnoreWindowsUntil time.Time `json:"ignore_windows_until,omitzero" cbor:"-"`
 	// DownloadEarly lets the machines of an open wave download an install before their maintenance windows. Unlike with
 	// FetchAhead, which takes precedence, such a machine begins only if a node allows that in its window. A metered machine
-	// does not download early in the first of several waves, and agents up to 1.1.0 never do.
+	// does not download early in the first of several waves.
 	DownloadEarly bool `json:"download_early,omitempty" cbor:"21,keyasint,omitempty"`
 }
 

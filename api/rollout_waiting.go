@@ -37,9 +37,9 @@ func (r *Rollout) WaitingFor(now time.Time) string {
 	switch {
 	case r.State.Ended():
 		return ""
-	case r.State == RolloutPaused && r.pauseCause() == RolloutReplaced:
+	case r.State == RolloutPaused && r.Cause == RolloutReplaced:
 		return "an operator, because it was " + r.Reason
-	case r.State == RolloutPaused && r.pauseCause() == RolloutRestored:
+	case r.State == RolloutPaused && r.Cause == RolloutRestored:
 		return "an operator, because " + r.Reason
 	case r.State == RolloutPaused:
 		return "an operator, who paused it"

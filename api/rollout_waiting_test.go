@@ -30,9 +30,9 @@ func TestWaitingFor(t *testing.T) {
 	}
 }
 
-func TestWaitingForWithoutACause(t *testing.T) {
-	for _, reason := range []string{"replaced by 3", "the cluster was restored"} {
-		r := Rollout{State: RolloutPaused, Reason: reason}
+func TestPausedRolloutNamesItsCause(t *testing.T) {
+	for cause, reason := range map[RolloutCause]string{RolloutReplaced: "replaced by 3", RolloutRestored: "the cluster was restored"} {
+		r := Rollout{State: RolloutPaused, Cause: cause, Reason: reason}
 		require.Contains(t, r.WaitingFor(time.Time{}), reason)
 		r.Cause = RolloutByOperator
 		require.Equal(t, "an operator, who paused it", r.WaitingFor(time.Time{}))

@@ -75,7 +75,7 @@ func parseHours(part string) (h hours, err error) {
 		return h, fmt.Errorf("%.100q names no rate: add down=RATE or up=RATE", part)
 	}
 	h.window, err = ParseWindow(strings.Join(window, " "))
-	if w := h.window; err == nil && (w.Date != "" || w.After != 0 || w.Zone == ZoneLocal) { // earlier agents would have no limit
+	if w := h.window; err == nil && (w.Date != "" || w.After != 0 || w.Zone == ZoneLocal) { // an agent that awaits its update would have no limit
 		err = Errorf(CodeInvalid, "a schedule cannot have a date, days after a monthly day, or the zone local").WithHint("name days of the week and a zone")
 	}
 	return h, err

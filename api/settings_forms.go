@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// The value formats that every released version can parse.
+// The value formats that every agent can parse, also one that awaits its update.
 var (
 	portableRate  = regexp.MustCompile(`(?i)^\s*(unlimited|0|[\de+-]*\.?[\de+-]*\s*[kmg]?bit)(ps)?(/s)?\s*$`)
 	portableBytes = regexp.MustCompile(`(?i)^\s*[\de+-]*\.?[\de+-]*\s*([kmgt]ib|b)?\s*$`)
@@ -20,8 +20,8 @@ var (
 	portableSelector = regexp.MustCompile(`^((^|\s+)(all|(region|agent):[^\s:=]+|label:[^\s:=]+=[^\s:=]+))+\s*$`)
 )
 
-// Portable converts a value of the setting to a form that nodes and agents of every version can parse,
-// such as "8mbit" for "1 MB/s". Earlier versions fall back to the default if they do not know a form.
+// Portable converts a value of the setting to a form that every agent can parse, such as "8mbit" for "1 MB/s".
+// An agent falls back to the default if it does not know a form, and its limits must hold during its own update too.
 // A value that is already portable, or is invalid, is returned unchanged.
 func (s SettingSpec) Portable(value string) string {
 	n, err := s.number(value)

@@ -15,7 +15,7 @@ type Site struct {
 	Machines int    `json:"machines"`
 	Online   int    `json:"online"` // how many of the machines are online
 	// Uncounted is the number of machines whose traffic is missing from the bill, and which no allowance holds
-	// back: they run an earlier version, or have never polled.
+	// back: their agents must be updated, or have never polled.
 	Uncounted int `json:"uncounted,omitempty"`
 	// Nodes are inside the site. Their traffic over the link is part of the bill.
 	Nodes []string  `json:"nodes,omitempty"`
@@ -74,7 +74,7 @@ type Bill struct {
 	Total   int64     `json:"total"` // of Traffic, in both directions
 	// Saved is how many more bytes would have crossed if each machine had fetched whole files for itself.
 	Saved int64 `json:"saved"`
-	// NoDelta says why no more was saved. A file counts once for each machine, and not for agents up to 1.1.0.
+	// NoDelta says why no more was saved. A file counts once for each machine.
 	NoDelta NoDelta `json:"no_delta,omitzero"`
 }
 

@@ -4,7 +4,7 @@ import "time"
 
 // SignedCommand is a command that a node signed for one agent. The agent trusts only
 // Payload. Because Payload is signed as bytes, a later version can add fields to a
-// command without breaking the signature for earlier versions.
+// command without breaking the signature for an agent that does not know them.
 type SignedCommand struct {
 	Payload     []byte `json:"payload"`     // JSON of SignedCommandBody
 	Certificate []byte `json:"certificate"` // of the node that signed, PEM

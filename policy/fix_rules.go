@@ -153,7 +153,7 @@ func (f *Fix) signedRules(ctx context.Context) (all []rules, silent []string, er
 			if err != nil {
 				return nil, nil, err
 			}
-			if policy := parts[1]; set.Policy == policy || signed.Policies[policy] != "" { // a set of 1.0.0 names no policy
+			if policy := parts[1]; set.Policy == policy || signed.Policies[policy] != "" { // a signed set may name no policy
 				seen[policy] = true
 				target := signed.Targets[api.TargetPath(api.PatchesArtifact, name)]
 				all = append(all, f.rulesOf(ctx, policy, &target.Custom, set))

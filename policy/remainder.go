@@ -17,7 +17,6 @@ import (
 const remainderTime = 90 * day
 
 // sendRemainder warns of the policy's blocks, and rolls out what its blocked sets have besides the blocked versions.
-// It does the same for a set that waits on an agent which is too old to leave out an excluded package.
 func (r *run) sendRemainder(ctx context.Context) error {
 	blocks, err := blocked.List(ctx, r.Client, r.terms()...)
 	if err != nil {
@@ -35,11 +34,7 @@ func (r *run) sendRemainder(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var onOldAgents []string
-	for _, e := range exclusions {
-		onOldAgents = append(onOldAgents, e.Waiting...)
-	}
-	for _, name := range r.blockedSets(blocks, onOldAgents) {
+	for _, name := range r.blockedSets(blocks) {
 		base, err := r.readSet(ctx, name)
 		if err != nil {
 			return err
@@ -80,10 +75,10 @@ func (r *run) isForgotten(ctx context.Context, set string) (bool, error) {
 	return slices.ContainsFunc(sets, func(s api.PatchSetStatus) bool { return s.Version == set && time.Since(s.Approved) > day }), err
 }
 
-// blockedSets returns the sets of the dates on which one of the policy's rollouts has caused a block, waits for one, or
-// is among waiting. The newest comes first.
-func (r *run) blockedSets(blocks []api.PatchBlock, waiting []string) (sets []string) {
-	rollouts := slices.Clone(waiting)
+// blockedSets returns the sets of the dates on which one of the policy's rollouts has caused a block, or waits for one.
+// The newest comes first.
+func (r *run) blockedSets(blocks []api.PatchBlock) (sets []string) {
+	var rollouts []string
 	for _, b := range blocks {
 		rollouts = append(append(rollouts, b.Set), b.Waiting...)
 	}

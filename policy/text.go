@@ -84,7 +84,7 @@ func isCurrent(signed *api.SignedPolicy, want Text, repo *signing.Repository) bo
 }
 
 // ErrNoText means that the cluster has no text of a policy.
-var ErrNoText = errors.New("its timer has not sent its file, because it has not run yet, cannot sign, or is of version 1.1.0 or earlier")
+var ErrNoText = errors.New("its timer has not sent its file, because it has not run yet, cannot sign, or needs an upgrade")
 
 // Unverified returns the text that a node claims, without any check of who has written it.
 func Unverified(signed *api.SignedPolicy) (text Text, _ error) {

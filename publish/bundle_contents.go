@@ -35,7 +35,7 @@ func ExportContents(ctx context.Context, client *api.Client, w io.Writer, target
 		var files api.Files
 		err := client.Do(ctx, http.MethodGet, "/v1/artifacts/"+url.PathEscape(t.Custom.Name)+"/"+url.PathEscape(t.Custom.Version)+"/files", nil, &files)
 		if api.CodeOf(err) == api.CodeNotFound {
-			files.LeftOut = []string{"packages and images need a node of this version"}
+			files.LeftOut = []string{"its packages and images, because the cluster does not have this version"}
 		} else if err != nil {
 			return nil, nil, err
 		}
@@ -174,7 +174,7 @@ func (p *Publisher) addContents(ctx context.Context, wanted named, sizes map[str
 	}
 	if missing := len(wanted) - len(sizes); missing > 0 && p.Warn != nil {
 		p.Warn(fmt.Sprintf("the bundle is missing %d of the packages and parts of images that its payloads name, so nodes need their sources", missing),
-			"export again with this version, and read the warnings")
+			"export again, and read the warnings")
 	}
 	p.warnOfRegistries(ctx, registries)
 	return nil

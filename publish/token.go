@@ -21,9 +21,6 @@ func Token(ctx context.Context, client *api.Client, req api.CreateTokenRequest, 
 		return "", resp, err
 	}
 	pin, err := rootToPin(req.Kind, hex.EncodeToString(resp.RootHash), dir)
-	if resp.Token.Replaces != req.Replaces {
-		err = api.Errorf(api.CodeConflict, "the node is too old for a token that replaces a machine").WithHint("upgrade all nodes")
-	}
 	if err != nil {
 		// Nobody gets the secret, so the token should not be listed as valid.
 		_ = client.Do(ctx, http.MethodDelete, "/v1/tokens/"+url.PathEscape(resp.Token.ID), nil, nil)

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// fileLabels has the labels of a folder. Earlier versions are silent about a name with a dot.
+	// fileLabels has the labels of a folder. Readers pass over a name with a dot.
 	fileLabels    = ".redflag.json"
 	maxLabelBytes = 16 << 20
 	// maxLabels is how many of the latest labels count, and maxLabelText the length of their names in bytes.

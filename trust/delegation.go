@@ -102,7 +102,7 @@ func CheckDelegated(targets []byte, role string, file []byte, now time.Time) (Ta
 			return TargetsSummary{}, fmt.Errorf("role %s: %w: it may not sign %.300q, only %s", role, ErrSignature, path, pathsOf(d, role))
 		}
 	}
-	for path, file := range m.Signed.Targets { // also withdrawn ones, which agents of earlier versions would install
+	for path, file := range m.Signed.Targets { // also withdrawn ones, because an agent that awaits its update may not know withdrawals
 		t, err := targetOf(path, file)
 		if err == nil {
 			err = checkLimit(d, role, &t)

@@ -44,7 +44,8 @@ func TestGroupsList(t *testing.T) {
 		"keys": "keys status", "ca": "ca status", "swarm --limit 5": "swarm list --limit 5", "snapshot": "snapshot",
 		"rollout r-01K9 --watch": "rollout show r-01K9 --watch", "rollout --help": "rollout --help", "rollout craete": "rollout craete", "agents": "agents",
 		"agents list": "agents", "agent list --csv": "agents --csv", "rollouts list": "rollout list", "patch list": "patches", "keys list": "keys status",
-		"patches --by machine list": "patches --by machine", "patches sets list": "patches sets", "settings list": "settings", "commands list": "commands list",
+		"patches --by machine list": "patches --by machine", "patches sets list": "patches sets", "settings list": "settings", "commands list --failed": "commands --failed",
+		"artifacts list":       "artifacts",
 		"agents --search list": "agents --search list", "agents show list": "agents show list", "agents list revoke a": "agents list revoke a",
 		"backup list": "backup list", "list": "list",
 	} {
@@ -55,7 +56,7 @@ func TestGroupsList(t *testing.T) {
 // TestListingsShareTheirFlags: every command that lists objects has --json and --limit.
 func TestListingsShareTheirFlags(t *testing.T) {
 	for _, path := range []string{
-		"agents", "agents outdated", "artifacts", "artifacts list", "audit", "commands", "commands list", "desired", "events", "images", "logs",
+		"agents", "agents outdated", "artifacts", "audit", "commands", "desired", "events", "images", "logs",
 		"mirror origins", "nodes", "operator list", "patches", "patches sets", "pools", "pools tasks", "regions", "rollout list",
 		"settings history", "sites", "swarm list", "token list",
 	} {

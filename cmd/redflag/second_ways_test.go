@@ -23,14 +23,11 @@ var secondWays = []struct{ line, taught, pattern string }{
 	{"rollout create docker.io/library/nginx --kind prefetch_image --version 1 --to all", "images prefetch nginx:1 --to all", `--kind prefetch_image`},
 	{"rollout create app --kind rollback --to all", "rollout create app --rollback --to all", `--kind rollback`},
 	{"rollout cancel r-1", "rollout abort r-1", `rollout cancel\b`},
-	{"agent enroll", "agent enrol", `agent enroll\b`},
-	{"events acknowledge 4", "events ack 4", `events acknowledge\b`},
 	{"artifacts list", "artifacts", `redflag artifacts list\b`},
 	{"commands list --failed", "commands --failed", `redflag commands list\b`},
 	{"agents kiosk-17", "agents show kiosk-17", `redflag agents [a-z]+-\d`},
 	{"commands r-1:kiosk-17", "commands show r-1:kiosk-17", `redflag commands r-`},
 	{"events 4", "events show 4", `redflag events \d`},
-	{"agents show kiosk-17 --packages", "patches --agent kiosk-17", `agents show \S+ --packages`},
 }
 
 func TestSecondWaysAreAccepted(t *testing.T) {
@@ -66,17 +63,16 @@ func TestOneWayIsTaught(t *testing.T) {
 	}
 }
 
-// sourcesWithHints returns, by path, the Go files that may advise a command. It leaves out tests and old forms.
+// sourcesWithHints returns, by path, the Go files that may advise a command. It leaves out tests.
 func sourcesWithHints(t *testing.T) map[string]string {
 	t.Helper()
 	sources := map[string]string{}
-	leftOut := regexp.MustCompile(`_(test|old)\.go$`)
 	for dir := range strings.FieldsSeq("agent api cmd consensus internal node policy publish trust") {
 		require.NoError(t, filepath.WalkDir(filepath.Join(repository, dir), func(path string, _ fs.DirEntry, err error) error {
 			if filepath.Base(path) == "node_modules" {
 				return fs.SkipDir
 			}
-			if err != nil || filepath.Ext(path) != ".go" || leftOut.MatchString(path) {
+			if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
 				return err
 			}
 			source, err := os.ReadFile(path)

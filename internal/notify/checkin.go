@@ -17,7 +17,7 @@ import (
 const checkInEvery = 10 * time.Minute
 
 // checkIn tells the cluster whether a poll has passed all events on. The cluster opens an event when no poll has for a
-// day. Nodes up to 1.0.0 ignore it.
+// day.
 func (n *Notifier) checkIn(ctx context.Context, c *api.Client, failure error) {
 	if !slices.ContainsFunc(n.relays, func(r *relay) bool { return r.read != nil }) {
 		return
@@ -35,7 +35,7 @@ func (n *Notifier) checkIn(ctx context.Context, c *api.Client, failure error) {
 	}
 }
 
-// describe returns the parameters of a check-in. Nodes up to 1.1.0 read only the first.
+// describe returns the parameters of a check-in.
 func (n *Notifier) describe(failure error) url.Values {
 	says := url.Values{"notifier": {"ok"}}
 	if failure != nil {

@@ -19,7 +19,7 @@ func Read(ctx context.Context, c *api.Client, after uint64, state api.EventState
 	for range maxPages {
 		var page api.EventList
 		if err := c.Do(ctx, http.MethodGet, "/v1/events?"+q.Encode(), nil, &page); err != nil {
-			return page, Explain(err)
+			return page, err
 		}
 		if all = append(all, page.Items...); page.Next == "" {
 			page.Items = all
@@ -32,11 +32,3 @@ func Read(ctx context.Context, c *api.Client, after uint64, state api.EventState
 
 // maxPages is several times the number of pages of events that a cluster keeps.
 const maxPages = 100
-
-// Explain rewords the error from a node whose version does not support events.
-func Explain(err error) error {
-	if api.CodeOf(err) == api.CodeNotFound {
-		return api.Errorf(api.CodeUnavailable, "the node runs a version without events").WithHint("upgrade all nodes: see redflag nodes")
-	}
-	return err
-}

@@ -91,7 +91,7 @@ func (r *record) load() error {
 	if err == nil && r.Unresolved == nil {
 		err = errors.New("the unresolved events are missing")
 	}
-	if r.Told == nil { // versions up to 1.0.0 kept no times
+	if r.Told == nil { // a stored record may have no times
 		for _, e := range r.Unresolved {
 			r.noteTold(&e)
 		}

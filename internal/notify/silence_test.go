@@ -38,7 +38,10 @@ func (o *office) RoundTrip(r *http.Request) (*http.Response, error) {
 	var answer any
 	switch r.URL.Path {
 	case "/v1/compliance":
-		answer = api.Compliance{Total: api.ComplianceGroup{ComplianceCounts: api.ComplianceCounts{Agents: 3, Compliant: 2}}}
+		answer = api.Compliance{
+			Total:      api.ComplianceGroup{ComplianceCounts: api.ComplianceCounts{Agents: 3}},
+			Conditions: []api.ConditionGroup{{Code: api.ConditionUpToDate, Agents: 2}},
+		}
 	case "/v1/policies":
 		answer = []api.PolicyStatus{{Name: "monthly", Silent: true}}
 	default:
@@ -130,7 +133,7 @@ func TestSummaryComesOnceAMonth(t *testing.T) {
 		o.after(day)
 		require.Equal(t, "failing", o.checkIn)
 		o.mailError = nil
-		require.Contains(t, o.after(day), "info: "+monthly+": 2 of 3 machines are compliant; unresolved events: 1")
+		require.Contains(t, o.after(day), "info: "+monthly+": 2 of 3 machines are up to date; unresolved events: 1")
 		require.Regexp(t, "policy monthly: .* overdue\n  event 1, .* acknowledged", o.mails)
 		require.Empty(t, o.after(day))
 		require.Contains(t, o.after(30*day), monthly)

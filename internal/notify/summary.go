@@ -68,10 +68,6 @@ func complianceLines(ctx context.Context, c *api.Client) (headline string, detai
 	}
 	all := figures.Total
 	fixed := fmt.Sprintf("security updates installed in the last 31 days: %d", all.Fixed.Count)
-	if len(figures.Conditions) == 0 { // the fleet is empty, or the node is of 1.1.0 or earlier
-		lacking := fmt.Sprintf("machines with missing security updates: %d, overdue: %d, unknown: %d", all.Lacking, all.Overdue, all.Unknown)
-		return fmt.Sprintf("%d of %d machines are compliant", all.Compliant, all.Agents), []string{lacking, fixed}
-	}
 	return fmt.Sprintf("%d of %d machines are up to date", upToDate(figures.Conditions), all.Agents), append(conditionLines(figures.Conditions), fixed)
 }
 

@@ -15,18 +15,11 @@ import (
 	"redflag/internal/base/text"
 )
 
-// List returns the blocks that apply to any machine of a selector, or without terms all blocks. The result is nil,
-// not empty, if the node is too old to have blocks.
+// List returns the blocks that apply to any machine of a selector, or without terms all blocks.
 func List(ctx context.Context, client *api.Client, terms ...string) ([]api.PatchBlock, error) {
 	var all []api.PatchBlock
 	err := client.Do(ctx, http.MethodGet, "/v1/patchsets/blocks?"+url.Values{"select": terms}.Encode(), nil, &all)
-	switch {
-	case api.CodeOf(err) == api.CodeNotFound:
-		return nil, nil
-	case err != nil:
-		return nil, err
-	}
-	return append([]api.PatchBlock{}, all...), nil
+	return all, err
 }
 
 // Versions names at most so many versions of a block.

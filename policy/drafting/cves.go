@@ -61,11 +61,7 @@ func oldestScan(list *api.PatchList) string {
 
 // FixesOf returns the updates for a CVE that the machines lack, after the nodes have read all changelogs.
 func (a *Approval) FixesOf(ctx context.Context, cve string) (api.PatchList, error) {
-	list, err := a.awaitChangelogs(ctx, url.Values{"cve": {cve}})
-	if err == nil && len(list.Items) > 0 && list.Items[0].CVECount == 0 { // earlier versions ignore the filter
-		err = api.Errorf(api.CodeNotFound, "the node is too old to know which updates fix %s", cve).WithHint("upgrade the nodes, or name the packages")
-	}
-	return list, err
+	return a.awaitChangelogs(ctx, url.Values{"cve": {cve}})
 }
 
 // awaitChangelogs returns the updates that a filter selects, after the nodes have read all changelogs.

@@ -18,8 +18,8 @@ func (a *Approval) Forecast(ctx context.Context, draft *Draft, wait time.Duratio
 	for until, pause := time.Now().Add(wait), forecastPause; ; pause = min(2*pause, 16*forecastPause) {
 		var all []api.DeltaForecast
 		err := a.Client.Do(ctx, http.MethodPost, "/v1/deltas/forecast", &draft.Set, &all)
-		if code := api.CodeOf(err); code == api.CodeNotFound || code == api.CodeDenied {
-			return nil, nil // a node of an earlier version makes no deltas, and their figures are closed to a scope
+		if api.CodeOf(err) == api.CodeDenied {
+			return nil, nil // the figures are closed to a scope
 		}
 		if err != nil {
 			return nil, err

@@ -48,8 +48,6 @@ type Answer struct {
 	// NewDefaults says by path whether a release upgrade has a new version of an edited configuration file. It lacks the
 	// files that could not be compared.
 	NewDefaults map[string]bool `json:"new_defaults,omitempty"`
-
-	refused []string // the agents that have left the group, see noteRefusals
 }
 
 // DryRun has one machine of each group plan the installation of a draft, without changing the machine.
@@ -85,22 +83,13 @@ func newDryRun(d *Draft) (out *DryRun, asked []*Answer) {
 	return out, asked
 }
 
-// sumUp counts the machines without an answer, and adds those that may not patch to the draft.
+// sumUp counts the machines without an answer.
 func (r *DryRun) sumUp(d *Draft) {
 	for i, g := range d.Groups {
-		if i >= maxAsked {
+		if i >= maxAsked || r.Answers[i].Result == nil {
 			r.Unasked += g.Agents
-			continue
-		}
-		answer := &r.Answers[i]
-		d.MayNotPatch = append(d.MayNotPatch, answer.refused...)
-		if answer.Result == nil {
-			r.Unasked += answer.Agents
 		}
 	}
-	slices.Sort(d.MayNotPatch)
-	d.MayNotPatch = slices.Compact(d.MayNotPatch)
-	r.Answers = slices.DeleteFunc(r.Answers, func(answer Answer) bool { return answer.Agents == 0 })
 }
 
 // companions returns the names of the packages that machines need besides those of the set.
@@ -134,7 +123,7 @@ func (a *Approval) ask(ctx context.Context, set *api.PatchSet, answers []*Answer
 	}
 	id, err := a.start(ctx, set, agents)
 	if code := api.CodeOf(err); err != nil && (code == api.CodeUnavailable || code == api.CodeDenied) {
-		for _, answer := range answers { // nodes are being upgraded, or this operator may only publish
+		for _, answer := range answers { // no node can take it now, or this operator may only publish
 			answer.Problem = "not asked: " + err.Error()
 		}
 		return nil
@@ -149,24 +138,10 @@ func (a *Approval) ask(ctx context.Context, set *api.PatchSet, answers []*Answer
 			return ctx.Err()
 		}
 		commands, _ := api.List[api.Command](ctx, a.Client, "/v1/commands", url.Values{"rollout": {id}}, len(agents)) // the next poll tries again
-		for _, answer := range answers {
-			answer.noteRefusals(commands)
-		}
 		waiting = slices.DeleteFunc(waiting, func(answer *Answer) bool { return a.look(ctx, commands, answer) })
 		a.Progress("dry run", int64(len(answers)-len(waiting)), int64(len(answers)))
 	}
 	return nil
-}
-
-// noteRefusals takes the machines that may not patch out of the group. Agents up to 1.0.0 say so only when asked.
-func (a *Answer) noteRefusals(commands []api.Command) {
-	for _, c := range commands {
-		if lacksPermission(c.Failure) && slices.Contains(a.Online, c.AgentID) && !slices.Contains(a.refused, c.AgentID) {
-			a.refused = append(a.refused, c.AgentID)
-			a.Members = slices.DeleteFunc(slices.Clone(a.Members), func(id string) bool { return id == c.AgentID })
-			a.Agents--
-		}
-	}
 }
 
 // start creates the rollout of a rehearsal, and returns its ID.
@@ -224,18 +199,14 @@ func (a *Approval) look(ctx context.Context, commands []api.Command, into *Answe
 	return open == 0
 }
 
-const tooOldForDryRun = "the agent is too old to compare its plan with the set, and may remove packages: update it before the rollout"
-
 // problemOf returns why a command produced no plan, or "" if it may still produce one.
 func problemOf(c api.Command) string {
 	switch {
-	case knowsNoDryRun(c.Failure):
-		return tooOldForDryRun
 	case c.Failure != nil:
 		return c.Failure.Message
 	case c.State.Terminal():
 		return "it has not answered: " + string(c.State)
-	case slices.Contains([]api.WaitCode{waits.OwnWindow, waits.Hold, waits.Degraded}, waits.OfCommand(&c).Code):
+	case slices.Contains([]api.WaitCode{waits.OwnWindow, waits.Hold, waits.Degraded, waits.Unsupported}, waits.OfCommand(&c).Code):
 		return c.Waiting
 	}
 	return ""

@@ -14,9 +14,7 @@ import (
 // Omits reports whether the approval leaves out a version, whichever machines lack it.
 func (a *Approval) Omits(v api.PackageVersion) bool {
 	return a.Rule.Excludes(v.Name) || slices.ContainsFunc(a.Exclusions, func(e api.Exclusion) bool {
-		// A set between two dates is how an agent that cannot keep a package back gets the other updates.
-		forOldAgents := a.Base != nil && len(e.OldAgents) > 0
-		return (forOldAgents || e.Selector.Contains(a.Machines)) && excluded.Packages(e.Packages).Has(v.Name, v.Version)
+		return e.Selector.Contains(a.Machines) && excluded.Packages(e.Packages).Has(v.Name, v.Version)
 	})
 }
 
@@ -43,18 +41,6 @@ func (a *Approval) dropExcluded(d *Draft) {
 		if len(updates) > 0 {
 			e.Packages = slices.Compact(updates)
 			d.Excluded = append(d.Excluded, e)
-		}
-	}
-}
-
-// discountWaiting forgets that a rollout brings an update, if the rollout waits on an agent that is too old for an exclusion.
-func (a *Approval) discountWaiting(d *Draft) {
-	for _, e := range a.Exclusions {
-		waits := func(rollout string) bool { return slices.Contains(e.Waiting, rollout) }
-		for i := range d.Pending {
-			if slices.ContainsFunc(d.Pending[i].BroughtBy, waits) {
-				d.Pending[i].BroughtBy = nil
-			}
 		}
 	}
 }

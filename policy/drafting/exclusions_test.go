@@ -41,20 +41,6 @@ func TestApprovalLeavesOutWhatNoMachineMayGet(t *testing.T) {
 	}
 }
 
-// Otherwise a policy would sign nothing while a person's set waits on an old agent.
-func TestSetThatWaitsOnAnOldAgentBringsNothing(t *testing.T) {
-	t.Parallel()
-	n := nodeWithUpdates(t)
-	n.exclusions = excluding(api.Selector{All: true}, "driver")
-	n.exclusions[0].Waiting = []string{"by-hand"}
-	n.draft.Pending[0].BroughtBy = []string{"by-hand"}
-	n.draft.Pending[1].BroughtBy = []string{"other"}
-	d, err := n.approval(t).Draft(t.Context())
-	require.NoError(t, err)
-	require.Empty(t, d.Pending[0].BroughtBy)
-	require.Equal(t, []string{"other"}, d.Pending[1].BroughtBy)
-}
-
 // Otherwise a policy would fail for a repository that has only this package.
 func TestExcludedUpdateNeedsNoRepository(t *testing.T) {
 	t.Parallel()

@@ -29,7 +29,7 @@ func (a *Approval) readSources(ctx context.Context, set *api.PatchSet) (all []So
 		err := a.fetchFile(ctx, c)
 		if api.CodeOf(err) == api.CodeNotFound {
 			err = api.Errorf(api.CodeUnavailable, "the node does not send %s", c.Origins[0]).
-				WithHint("try again; if the node runs an earlier version, upgrade it first, or use the redflag of its own version")
+				WithHint("try again")
 		}
 		if err != nil {
 			return nil, err

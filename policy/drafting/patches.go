@@ -167,7 +167,6 @@ func (a *Approval) Draft(ctx context.Context) (*Draft, error) {
 	a.dropBlocked(out)
 	a.complete(&out.PatchDraft)
 	a.account(out)
-	a.discountWaiting(out)
 	out.NoFile = a.withoutOmitted(out.NoFile)
 	out.Unknown = a.withoutOmitted(out.Unknown)
 	out.Unsure = slices.DeleteFunc(a.withoutOmitted(out.Unsure), func(name string) bool { // only those that the rule may have missed
@@ -184,10 +183,7 @@ func (a *Approval) Draft(ctx context.Context) (*Draft, error) {
 // request asks a node for a draft. The node has no say in who approves it, in whether it is a release upgrade,
 // nor in the indexes of a base.
 func (a *Approval) request(ctx context.Context) (api.PatchDraft, error) {
-	req := api.PatchDraftRequest{Selector: a.Machines, Tested: a.Tested}
-	if a.blocks != nil { // an earlier node would refuse the field
-		req.SameRelease = a.SameRelease || a.Policy != "" || a.Rule.Security
-	}
+	req := api.PatchDraftRequest{Selector: a.Machines, Tested: a.Tested, SameRelease: a.SameRelease || a.Policy != "" || a.Rule.Security}
 	if a.Base.catchesUp() {
 		req.Selector.Agents = a.Base.Late
 	}

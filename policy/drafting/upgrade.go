@@ -51,9 +51,6 @@ func (a *Approval) draftUpgrade(ctx context.Context, release string) (*Draft, er
 	if err := a.readBlocks(ctx); err != nil {
 		return nil, err
 	}
-	if a.blocks == nil { // as in request
-		return nil, api.Errorf(api.CodeConflict, "the node is too old to support release upgrades").WithHint("upgrade the nodes first")
-	}
 	req := api.PatchDraftRequest{Selector: a.Machines, Release: release}
 	drafted, err := publish.RequestPatchDraft(ctx, a.Client, req, func(done, total int64) { a.Progress("indexes", done, total) })
 	if err != nil {
@@ -86,8 +83,6 @@ func (a *Approval) readPlans(answers []*Answer) (sound []plan, err error) {
 	var plans []plan
 	for _, answer := range answers {
 		switch {
-		case answer.knowsNoUpgrade():
-			answer.reject("the agent is too old for a release upgrade: update it first")
 		case answer.Result == nil:
 		case answer.Result.Upgrade == nil:
 			answer.reject("it has found nothing to upgrade: scan it again")

@@ -99,12 +99,8 @@ func (s *Stolen) remove(ctx context.Context) error {
 		return removed
 	}
 	err := s.refresh(ctx)
-	if api.CodeOf(err) == api.CodeNotFound {
-		if removed != nil {
-			return removed
-		}
-		return api.Errorf(api.CodeConflict, "node %s is removed, but a node of an older version cannot replace the keys that it had", s.Node).
-			WithHint("update all nodes; until then: redflag ca rotate, and redflag keys rotate online")
+	if api.CodeOf(err) == api.CodeNotFound && removed != nil {
+		return removed
 	}
 	if err != nil {
 		return err

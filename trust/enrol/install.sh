@@ -2,7 +2,7 @@
 # Installs the binary of a node on this machine, and enrols the machine:
 # install.sh NODE FLAG..., with the flags of `redflag agent enrol` and REDFLAG_TOKEN.
 # It runs in a temporary directory with the file ca, whose hash the caller has checked.
-# The lines of all released versions call it in this way.
+# Saved enrolment commands call it in this way, so that never changes.
 # RELEASE has the hashes of the operator's own binaries, as words ARCHITECTURE=SHA256.
 set -eu
 node=$1

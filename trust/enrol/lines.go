@@ -35,8 +35,8 @@ END`
 
 // fetch returns shell commands without single quotes. They install curl if it is missing, get the CA's certificate from
 // the first node that answers, compare its hash, and trust nothing else from then on: --capath replaces the system's CAs.
-// The token is sent only after this check. The node may run an earlier version, so the last command must call Script as
-// all versions expect.
+// The token is sent only after this check. Operators save these lines and use them after an upgrade of the nodes, so the
+// way in which the last command calls Script never changes.
 //
 // Script checks the binary, but comes from the node too. So a release pins both.
 func fetch(at api.EnrolContact, release Release) []string {
@@ -107,7 +107,7 @@ func check(token string, at api.EnrolContact) error {
 		return api.Errorf(api.CodeInvalid, "agents cannot enrol with this token")
 	}
 	if len(at.Nodes) == 0 {
-		return api.Errorf(api.CodeInvalid, "the node reported no address: it may run an earlier version")
+		return api.Errorf(api.CodeInvalid, "the node reported no address").WithHint("check the nodes with redflag nodes, and create a new token")
 	}
 	for _, node := range at.Nodes {
 		if !address.MatchString(node) {

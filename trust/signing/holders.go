@@ -22,7 +22,7 @@ func (r *Repository) Holders() map[string]string {
 	return holdersOf(&m.Signed)
 }
 
-// holdersOf leaves out revoked keys, which earlier versions keep in the record.
+// holdersOf leaves out revoked keys, which a stored record may still have.
 func holdersOf(root *metadata.RootType) map[string]string {
 	record, _ := root.UnrecognizedFields[holdersField].(map[string]any)
 	holders := map[string]string{}

@@ -58,8 +58,8 @@ func Blames(e *api.Acceptance, blockedSince, firstInstall time.Time, v api.Packa
 	return Packages(e.Packages).Versions().Has(v.Name, v.Version)
 }
 
-// setting is the key under which an agent gets its exclusions with its settings. No layer can have it. Agents of
-// earlier versions store it too, so they know their exclusions as soon as they are upgraded.
+// setting is the key under which an agent gets its exclusions with its settings. No layer can have it. An agent that
+// awaits its update stores it too, and so knows its exclusions as soon as it is updated.
 const setting api.SettingKey = "patches.excluded"
 
 // AddTo adds the packages to the settings of an agent.
@@ -72,13 +72,10 @@ func (p Packages) AddTo(s *api.AgentSettings) {
 // In returns the packages that AddTo has added.
 func In(s api.Settings) Packages { return strings.Fields(s.Values[setting]) }
 
-// List returns the exclusions in force for any machine of a selector. A node that is too old for them has none.
+// List returns the exclusions in force for any machine of a selector.
 func List(ctx context.Context, client *api.Client, machines api.Selector) ([]api.Exclusion, error) {
 	var all []api.Exclusion
 	query := url.Values{"select": strings.Fields(machines.String())}
 	err := client.Do(ctx, http.MethodGet, "/v1/exclusions?"+query.Encode(), nil, &all)
-	if api.CodeOf(err) == api.CodeNotFound {
-		return nil, nil
-	}
 	return all, err
 }

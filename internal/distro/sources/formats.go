@@ -89,7 +89,7 @@ func OfIndex(url string) *Format {
 	return find(func(f *Format) bool { return strings.HasSuffix(url, f.Index) })
 }
 
-// WithoutQuery returns the URL of an index without a token. Agents of earlier versions report the query of a
+// WithoutQuery returns the URL of an index without a token. A stored scan can have the query of a
 // repository, before the path of the index.
 func WithoutQuery(url string) string {
 	if !strings.Contains(url, "?") {

@@ -160,6 +160,3 @@ func RateFlag(name, value string, warn func(string)) (api.Rate, error) {
 	}
 	return rate, nil
 }
-
-// HideFlag hides a flag from --help. Flags of earlier versions are hidden, but kept for scripts.
-func HideFlag(f *pflag.FlagSet, name string) { f.Lookup(name).Hidden = true }

@@ -37,9 +37,8 @@ func newAgentEnrol() *cobra.Command {
 	var system, noAutoUpdates bool
 	var timeout time.Duration
 	cmd := &cobra.Command{
-		Use:     "enrol",
-		Aliases: []string{"enroll"},
-		Short:   "Enrol this machine and start its agent as a service",
+		Use:   "enrol",
+		Short: "Enrol this machine and start its agent as a service",
 		Long: `Enrol this machine and start its agent as a service.
 
 redflag token create prints this command, ready to paste. It needs root on Linux. It writes

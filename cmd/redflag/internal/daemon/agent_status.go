@@ -65,7 +65,7 @@ func explainNoStatus(dataDir string, err error) error {
 	case durable.ReadOnly(dataDir):
 		return api.Errorf(api.CodeUnavailable, "%s", poll.ReadOnly)
 	}
-	return api.Errorf(api.CodeUnavailable, "the agent does not answer; it may be starting, not yet enrolled, or too old to report its status: %v", err).
+	return api.Errorf(api.CodeUnavailable, "the agent does not answer; it may be starting, or not yet enrolled: %v", err).
 		WithHint("look at its service: systemctl status %s", service.Name)
 }
 

@@ -136,7 +136,7 @@ func agentCSV(r *cli.Row, a api.Agent) {
 	r.Add("condition_next", c.Next)
 }
 
-// conditionOf returns the zero value if the node is of an earlier version.
+// conditionOf returns the zero value if the node has sent no condition.
 func conditionOf(a api.Agent) *api.Condition { return cmp.Or(a.Condition, &api.Condition{}) }
 
 func printConditions(cmd *cobra.Command, agents []api.Agent) error {

@@ -39,8 +39,6 @@ func historyOf(cmd *cobra.Command, client *api.Client, id string) (changes []api
 	}
 	path := "/v1/agents/" + url.PathEscape(id) + "/history?limit=" + strconv.Itoa(min(limit+1, mostChanges))
 	switch err := client.Do(cmd.Context(), http.MethodGet, path, nil, &changes); {
-	case api.CodeOf(err) == api.CodeNotFound:
-		cli.PrintWarning(cmd, "the history is not known: the node runs an earlier version of RedFlag, which cannot list the changes on a machine")
 	case err != nil:
 		cli.PrintWarning(cmd, "the history is not known: "+err.Error())
 	case len(changes) == mostChanges:

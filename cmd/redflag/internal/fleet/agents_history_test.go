@@ -32,7 +32,7 @@ func TestChangesInTheOperatorsZone(t *testing.T) {
 
 func TestShowAgentWithAndWithoutHistory(t *testing.T) {
 	for history, want := range map[string][2]string{
-		"":   {"", ""}, // a released node
+		"":   {"", ""}, // the node refuses
 		"[]": {"no change is recorded", `"history": []`},
 		`[{"at":"2026-10-13T23:30:00Z","command":"r1:a1","kind":"reboot","state":"succeeded"}]`: {"reboot: succeeded (r1:a1)", `"command": "r1:a1"`},
 	} {
@@ -42,7 +42,7 @@ func TestShowAgentWithAndWithoutHistory(t *testing.T) {
 				body = `{"id":"a1"}`
 			} else if history == "" {
 				w.WriteHeader(http.StatusNotFound)
-				body = `{"code":"not_found","message":"there is no such route here"}`
+				body = `{"code":"not_found","message":"there is no agent a1"}`
 			}
 			_, _ = w.Write([]byte(body))
 		}))
@@ -57,7 +57,7 @@ func TestShowAgentWithAndWithoutHistory(t *testing.T) {
 			require.NoError(t, showAgent(cmd, &api.Client{Servers: []string{node.URL}, HTTP: node.Client()}, "a1"))
 			require.Contains(t, out.String(), want[i])
 			require.Equal(t, history != "", strings.Contains(out.String(), "history"))
-			require.Equal(t, history == "", strings.Contains(warnings.String(), "earlier version"))
+			require.Equal(t, history == "", strings.Contains(warnings.String(), "the history is not known"))
 		}
 	}
 }

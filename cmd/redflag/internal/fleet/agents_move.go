@@ -22,8 +22,7 @@ func newAgentsMove() *cobra.Command {
 
 Selectors, settings and assigned versions use the new region at once. With its next polls the
 agent gets a certificate for the region, and then uses the nodes and peers there. Nothing needs to be
-changed on the machine: the agent ignores --region from then on. An agent of an older version moves
-once it is updated.
+changed on the machine: the agent ignores --region from then on.
 
 Whatever names only the old region no longer applies to a moved agent. With --select the command
 first lists such settings, tokens, rollouts, policies and scopes, and if there are any, it asks for

@@ -14,13 +14,12 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/cmd/redflag/internal/patches"
 	"redflag/internal/wire/ownversion"
 	"redflag/internal/wire/waits"
 )
 
 func newAgentsShow() *cobra.Command {
-	return patches.WithPackages(&cobra.Command{
+	return &cobra.Command{
 		Use:     "show ID",
 		Short:   "Show a machine: its condition, versions, last scan and history",
 		Example: "  redflag agents show kiosk-17",
@@ -28,7 +27,7 @@ func newAgentsShow() *cobra.Command {
 		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, args []string) error {
 			return showAgent(cmd, client, args[0])
 		}),
-	})
+	}
 }
 
 func showAgent(cmd *cobra.Command, client *api.Client, id string) error {
@@ -96,18 +95,13 @@ func showPresence(p *api.Presence, line func(name, value string)) {
 	showReadiness(p.Readiness, line)
 }
 
-// showCommands lists the unfinished commands. A node of an earlier version only names those that it keeps back.
+// showCommands lists the unfinished commands.
 func showCommands(a api.Agent, line func(name, value string)) {
 	for _, c := range a.Commands {
 		if c.Wait != nil {
 			line("waiting", c.ID+", "+c.What()+": "+c.Wait.In(time.Local))
 		} else {
 			line("working", c.ID+", "+c.What()+": "+cmp.Or(string(c.Phase), "starting"))
-		}
-	}
-	if len(a.Commands) == 0 && a.Presence != nil && a.Presence.Protocol == 0 {
-		for _, w := range a.Presence.Waiting {
-			line("waiting", w.CommandID+": "+w.Reason)
 		}
 	}
 }

@@ -22,7 +22,6 @@ import (
 	"redflag/cmd/redflag/internal/patches"
 	"redflag/node/dashboard"
 	"redflag/node/identity"
-	"redflag/node/settings"
 	"redflag/node/web"
 )
 
@@ -172,8 +171,6 @@ func (d *localDashboard) serve(ctx context.Context, l net.Listener) error {
 	mux.HandleFunc("/v1/", func(w http.ResponseWriter, r *http.Request) { nodeProxy{d.client.Load()}.ServeHTTP(w, r) })
 	mux.Handle(approvals.Prefix, approver)
 	mux.Handle("POST /local/enrolment-line", localAPI.Serve(web.MaxSmallBody, d.enrolmentLine))
-	// The pages can be newer than the node, and nodes of 1.0.0 lack this route. It needs no state of the cluster.
-	mux.Handle("GET /v1/windows", localAPI.Serve(web.MaxSmallBody, settings.ExplainWindows))
 	mux.Handle("/", dashboard.Handler())
 	d.addSignInRoutes(ctx, mux)
 	server := &http.Server{Handler: localAPI.OnlyHosts(nil, mux), ReadHeaderTimeout: 10 * time.Second}

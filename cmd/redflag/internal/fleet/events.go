@@ -92,7 +92,7 @@ func (w *lowerCase) Set(text string) error {
 func listEvents(cmd *cobra.Command, client *api.Client, q url.Values) error {
 	events, err := api.List[api.FleetEvent](cmd.Context(), client, "/v1/events", q, 0)
 	if err != nil {
-		return notify.Explain(err)
+		return err
 	}
 	empty := "No events match."
 	showsAllUnresolved := q.Get("state") == string(api.EventUnresolved) && q.Get("severity") == string(api.SeverityInfo)

@@ -87,7 +87,7 @@ func doneBy(at time.Time, by string) string {
 
 func newEventsAck() *cobra.Command {
 	return eventAction("acknowledge", &cobra.Command{
-		Use: "ack ID…", Aliases: []string{"acknowledge"}, Short: "Acknowledge events",
+		Use: "ack ID…", Short: "Acknowledge events",
 		Long: `Acknowledge events.
 
 redflag health no longer warns about the agents and the failed rollout of an acknowledged event.

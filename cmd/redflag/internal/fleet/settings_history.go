@@ -69,7 +69,7 @@ func printExplained(cmd *cobra.Command, all []api.SettingExplained) error {
 }
 
 // firstEffective returns the index of the widest layer that determines a setting's value. Only freezes have several,
-// and only if the node has joined them: those of earlier versions do not.
+// which the node has joined.
 func firstEffective(e api.SettingExplained) int {
 	var joined []string
 	for i, v := range slices.Backward(e.Layers) {

@@ -22,9 +22,6 @@ const (
 
 // addConditions adds a problem for each condition that needs a person, unless events tell of all its machines.
 func (s *fleetStatus) addConditions() {
-	if s.Machines.Agents > 0 && len(s.Machines.Conditions) == 0 {
-		s.addProblem("the node is of an earlier version, which does not say whether the machines are all right", "upgrade the nodes; until then, see redflag compliance")
-	}
 	for _, g := range s.Machines.Conditions {
 		if !g.Code.NeedsPerson() || g.WithoutEvent == 0 || len(g.Examples) == 0 {
 			continue

@@ -32,7 +32,7 @@ func (s *fleetStatus) findProblems() {
 		s.addProblem("no machine is online", "to see why, run on an enrolled machine: sudo redflag agent status")
 	}
 	s.addConditions()
-	if reasonOfCheck(s.worstCheck("backup")) == api.ReasonNoBackup {
+	if s.worstCheck("backup").Reason == api.ReasonNoBackup {
 		s.addProblem("the cluster has no backup", "on the server: sudo redflag backup /var/backups/redflag.backup")
 	}
 }
@@ -70,7 +70,7 @@ func (s *fleetStatus) followsFromEvent(c api.Check) bool {
 	if c.Name == "gossip" || c.Name == "reachable" {
 		return s.hasEvent(api.EventNodeLost) || s.hasEvent(api.EventRegionSilent)
 	}
-	return reasonOfCheck(c) == api.ReasonAgentCloned && s.hasEvent(api.EventAgentsCloned)
+	return c.Reason == api.ReasonAgentCloned && s.hasEvent(api.EventAgentsCloned)
 }
 
 // addStopped adds the rollouts that wait for a person, and have no event yet.

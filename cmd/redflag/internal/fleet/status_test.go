@@ -31,13 +31,11 @@ func TestStatusNamesEachProblemOnce(t *testing.T) {
 		"":                           nil,
 		"no machine":                 {"/v1/agent-counts": api.AgentSummary{}},
 		"is online":                  {"/v1/agent-counts": api.AgentSummary{Agents: 2, Conditions: having(api.ConditionUpToDate, 2).Conditions}},
-		"earlier version":            {"/v1/agent-counts": api.AgentSummary{Agents: 2, Online: 2}},
 		"incomplete":                 {"/v1/upcoming": "not an object"},
 		"till-1: unknown: a cause":   {"/v1/agent-counts": having(api.ConditionUnknown, 1)},
 		"till-1, till-2: overdue":    {"/v1/agent-counts": having(api.ConditionOverdue, 2)},
 		"till-1: of a later version": {"/v1/agent-counts": having("of_a_later_version", 1)},
 		"r-1 waits: paused":          {"/v1/upcoming": stopped},
-		"no backup":                  {"/v1/cluster/health": checked("backup", api.StatusOK, "redflag backup has not been used in this cluster")}, // a node of 1.1.0
 		"has no backup":              {"/v1/cluster/health": []api.Health{{Checks: []api.Check{{Name: "backup", Status: api.StatusOK, Reason: api.ReasonNoBackup}}}}},
 		"no leader":                  {"/v1/cluster/health": checked("raft", api.StatusCritical, "no leader")},
 		"halted [events 2, 1]": {"/v1/events": api.EventList{Items: []api.FleetEvent{

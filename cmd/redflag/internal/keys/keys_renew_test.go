@@ -1,9 +1,6 @@
 package keys
 
 import (
-	"encoding/json"
-	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -36,15 +33,4 @@ func TestRenewalNamesWhatItRevivesOrLeavesOut(t *testing.T) {
 	require.Regexp(t, "of former .* stays expired", notes.String())
 	require.Regexp(t, "of guest .* still ends", notes.String())
 	require.NotRegexp(t, "timer|revoked|founder", notes.String())
-}
-
-func TestRenewalExtendsNothingWithOldNodes(t *testing.T) {
-	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_ = json.NewEncoder(w).Encode(api.TrustStatus{Level: 11})
-	}))
-	t.Cleanup(node.Close)
-	cmd := newKeysRenew()
-	cmd.SetContext(t.Context())
-	client := &api.Client{Servers: []string{node.URL}, HTTP: node.Client()}
-	require.ErrorContains(t, extendCredentials(cmd, client, []api.Operator{{ID: "timer"}}, time.Now(), true), "some nodes are too old")
 }

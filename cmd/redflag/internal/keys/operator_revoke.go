@@ -4,13 +4,11 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/consensus/state"
 )
 
 func newOperatorRevoke() *cobra.Command {
@@ -29,11 +27,9 @@ and the credentials and rollouts that NAME has created.`,
 		Example: "  redflag operator revoke alice\n  redflag operator revoke anna@example.org",
 		Args:    cli.ExactArgs("NAME"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ended, err := revokeOperator(cmd, args[0])
-			if api.CodeOf(err) == api.CodeNotFound && strings.Contains(args[0], "@") { // nodes up to 1.0.0 know only IDs
-				ended, err = revokeOperator(cmd, state.PersonName(args[0]))
-			}
-			if err != nil {
+			// The name is signed as it was typed. If the command looked up an ID first, a stolen node could choose who is revoked.
+			var ended api.RevokeOperatorResponse
+			if err := cli.Do(cmd, http.MethodDelete, "/v1/operators/"+url.PathEscape(args[0]), nil, &ended); err != nil {
 				return err
 			}
 			for _, line := range revocationLines(&ended) {
@@ -43,13 +39,6 @@ and the credentials and rollouts that NAME has created.`,
 			return nil
 		},
 	}
-}
-
-// revokeOperator signs the name as it was typed. If it looked up an ID first, a stolen node could choose who is revoked.
-func revokeOperator(cmd *cobra.Command, name string) (api.RevokeOperatorResponse, error) {
-	ended := api.RevokeOperatorResponse{Revoked: api.Operator{ID: name}} // nodes up to 1.0.0 answer an empty object
-	err := cli.Do(cmd, http.MethodDelete, "/v1/operators/"+url.PathEscape(name), nil, &ended)
-	return ended, err
 }
 
 func revocationLines(ended *api.RevokeOperatorResponse) []string {

@@ -1,7 +1,6 @@
 package keys
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -52,7 +51,7 @@ func (e enrolment) pinned(cmd *cobra.Command, at api.EnrolContact) (enrol.Releas
 		return e.release, nil
 	}
 	if own := cmd.Root().Version; at.Version != own {
-		return nil, fmt.Errorf("this computer has RedFlag version %s, but the node has %.60s", own, cmp.Or(at.Version, "an earlier one"))
+		return nil, fmt.Errorf("this computer has RedFlag version %s, but the node has %.60s", own, at.Version)
 	}
 	release, err := enrol.OwnRelease()
 	if err == nil && len(release) == 0 {

@@ -132,15 +132,12 @@ var blindReasons = map[string]string{
 	"no_package_manager": "no package manager that RedFlag can read",
 	"no_recent_scan":     "no successful scan for 8 days, so the list may be old",
 	"cut":                fmt.Sprintf("list truncated at its limit of %d packages or %d images", api.MaxPackages, api.MaxImages),
-	"no_source_version":  "the agent is too old to report the versions of source packages, so the versions of the binary packages were compared",
+	"no_source_version":  "the agent has not reported the versions of source packages, so the versions of the binary packages were compared",
 	"no_tag":             "an image of this name is present with no known tag, so it may be the version that you asked for",
 }
 
 // blindSpots returns a line for each reason why machines may be missing from an answer.
 func blindSpots(list api.PackageList) string {
-	if list.Incomplete == nil {
-		return "The node runs an earlier version of RedFlag, so this list may omit machines without saying so. With --source, that node compares the versions of binary packages instead of source packages.\n"
-	}
 	var text strings.Builder
 	for _, reason := range slices.Sorted(maps.Keys(list.Incomplete)) {
 		fmt.Fprintf(&text, "Incomplete for %s: %s.\n", cli.Counted(list.Incomplete[reason], "machine"), cmp.Or(blindReasons[reason], cli.Plain(reason)))

@@ -17,7 +17,7 @@ import (
 func TestAnswersSayWhatTheyCouldNotSee(t *testing.T) {
 	for totals, want := range map[string]string{
 		`{"agents":3,"reported":3,"incomplete":{"not_scanned":2,"later":1}}`: "Incomplete for 1 machine: later.\nIncomplete for 2 machines: not scanned",
-		`{"agents":3,"reported":3}`: "The node runs an earlier version",
+		`{"agents":3,"reported":3,"incomplete":{"cut":1}}`:                   "Incomplete for 1 machine: list truncated",
 	} {
 		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			fmt.Fprint(w, map[string]string{"/v1/packages": totals, "/v1/packages/agents": `{"items":[]}`, "/v1/images": `[]`}[r.URL.Path])

@@ -301,7 +301,7 @@ func (a *approval) preview(ctx context.Context, of *drafting.Approval) (*preview
 	return p, nil
 }
 
-// estimate returns what a rollout of the set would cost the sites, or nil if the node is too old to know.
+// estimate returns what a rollout of the set would cost the sites.
 func (a *approval) estimate(ctx context.Context, client *api.Client, set *api.PatchSet) (*api.Price, error) {
 	text, err := set.Encode()
 	if err != nil {

@@ -101,8 +101,6 @@ func explainCVEs(cmd *cobra.Command, list *api.PatchList, cves []string) error {
 	case len(list.Items) == 0:
 		fmt.Fprintln(w, provesNothing)
 		printEvidence(w, list)
-	case list.Items[0].CVECount == 0:
-		return api.Errorf(api.CodeInvalid, "the RedFlag server (node) that answered is too old to support CVEs, and has ignored --cve").WithHint("upgrade RedFlag on the nodes; redflag nodes lists them with their versions")
 	case onlyNamedAgain(list.Items, cves):
 		fmt.Fprintln(w, "\nThe changelogs of the installed versions already mention this CVE. The changelogs of the updates mention the CVE again, so the updates may repair, complete or revert the earlier fix. Read the changelog of each update to decide whether you need it.")
 	default:

@@ -56,13 +56,6 @@ func warnOfExclusion(cmd *cobra.Command, client *api.Client, made *api.Acceptanc
 				"if that is a mistake, write the version exactly as redflag patches shows it")
 		}
 	}
-	all, _ := excluded.List(ctx, client, made.Selector) // the exclusion holds without this warning
-	for _, e := range all {
-		if e.ID == made.ID && len(e.OldAgents) > 0 {
-			cli.Warn(cmd, "the agent is too old to leave a package out of a set on "+someOf(e.OldAgents)+", so a set with an excluded package waits there",
-				"upgrade these agents; until then a policy sends them the other updates in a set of their own, and you approve yours again")
-		}
-	}
 }
 
 // missingUpdates returns the updates that machines lack of the packages that match a pattern.

@@ -30,7 +30,7 @@ func (a *archivesStep) flags(f *pflag.FlagSet) {
 
 func (a *archivesStep) ask(ctx context.Context, s *setup) error {
 	current := answerOf(itemsOf(s.setting(clusterLayer, api.SettingMirrorArchives)))
-	if len(a.given) == 0 && s.terminal() == nil { // scripts for 1.0.0 have no answer to this question
+	if len(a.given) == 0 && s.terminal() == nil { // a script need not answer this question
 		return a.take(current)
 	}
 	return s.ask(ctx, question{

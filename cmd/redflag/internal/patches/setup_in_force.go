@@ -114,7 +114,7 @@ func (st stage) localOffers() ([]*offeredPolicy, error) {
 // reportedPolicies returns the policies that the cluster knows, each verified or with its doubt.
 func (s *setup) reportedPolicies(ctx context.Context, repo *signing.Repository) (all []*shownPolicy, _ error) {
 	var listed []api.PolicyStatus
-	if err := s.get(ctx, "/v1/policies", &listed); err != nil && api.CodeOf(err) != api.CodeNotFound { // nodes of 1.0.0 know none
+	if err := s.get(ctx, "/v1/policies", &listed); err != nil {
 		return nil, err
 	}
 	for _, status := range listed {

@@ -40,7 +40,7 @@ the newest rollout, and ends with the archived ones.`,
 	f.add(cmd)
 	cli.AddClientFlags(cmd)
 	cmd.PersistentFlags().Bool("json", false, "print JSON instead of text")
-	cmd.AddCommand(newCommandsList(), newCommandsShow(), newCommandsRetry(), newCommandsCancel())
+	cmd.AddCommand(newCommandsShow(), newCommandsRetry(), newCommandsCancel())
 	return cmd
 }
 

@@ -66,5 +66,5 @@ func commandReason(c api.Command) string {
 	return waitText(c)
 }
 
-// waitText says why a command waits, in the operator's zone. Earlier nodes send only a sentence.
+// waitText says why a command waits, in the operator's zone. A command without a Wait may still have a sentence.
 func waitText(c api.Command) string { return cmp.Or(c.Wait.In(time.Local), c.Waiting) }

@@ -23,8 +23,8 @@ func TestCommandsShowTheirTimeAndWait(t *testing.T) {
 	require.Equal(t, cli.Footnotes{c.Wait.In(time.Local)}, notes)
 
 	var out strings.Builder
-	require.NoError(t, cli.PrintCSV(&out, []api.Command{c, {Waiting: "an earlier node"}}, commandCSV))
-	for _, want := range []string{",wait_code,wait_ends_by,not_before\n", ",'=1+1,leased,", ",window,time,2027-01-09T02:00:00Z\n", ",an earlier node,,,\n"} {
+	require.NoError(t, cli.PrintCSV(&out, []api.Command{c, {Waiting: "only a sentence"}}, commandCSV))
+	for _, want := range []string{",wait_code,wait_ends_by,not_before\n", ",'=1+1,leased,", ",window,time,2027-01-09T02:00:00Z\n", ",only a sentence,,,\n"} {
 		require.Contains(t, out.String(), want)
 	}
 }

@@ -36,15 +36,12 @@ func dryRun(cmd *cobra.Command, req api.CreateRolloutRequest, to []string) error
 		return err
 	}
 	estimate, err := GetEstimate(cmd.Context(), client, url.Values{
-		"select": to, "kind": {string(req.Kind)}, "artifact": {req.Artifact}, "version": {req.Version}, "urgent": {strconv.FormatBool(req.Plan.Urgent)},
-		"plan": {string(plan)}, // nodes of earlier versions ignore it, and only read urgent
+		"select": to, "kind": {string(req.Kind)}, "artifact": {req.Artifact}, "version": {req.Version},
+		"plan": {string(plan)},
 	})
 	switch {
 	case err != nil:
 		return explainUnpublished(cmd, req, err)
-	case estimate == nil:
-		return api.Errorf(api.CodeNotFound, "the node runs an earlier version of RedFlag, which cannot estimate downloads; nothing was created").
-			WithHint("upgrade the nodes, or leave out --dry-run to create the rollout")
 	case cli.WantsJSON(cmd):
 		return cli.PrintJSON(cmd.OutOrStdout(), estimate)
 	}
@@ -72,12 +69,9 @@ func printForecast(out io.Writer, estimate *api.Price) {
 	}
 }
 
-// GetEstimate returns the answer of GET /v1/price, or nil if the node is too old to have that route.
+// GetEstimate returns the answer of GET /v1/price.
 func GetEstimate(ctx context.Context, client *api.Client, query url.Values) (estimate *api.Price, err error) {
 	err = client.Do(ctx, http.MethodGet, "/v1/price?"+query.Encode(), nil, &estimate)
-	if api.ReasonOf(err) == api.ReasonUnknownRoute {
-		err = nil
-	}
 	return estimate, err
 }
 

@@ -70,9 +70,6 @@ To reboot machines, update their agents or run a script, see redflag agents --he
 			if rollback {
 				req.Kind = api.KindRollback
 			}
-			if err := refuseOldKind(req.Kind); err != nil {
-				return err
-			}
 			if len(args) == 1 {
 				req.Artifact = args[0]
 			} else if req.Kind.NeedsArtifact() {
@@ -107,7 +104,7 @@ To reboot machines, update their agents or run a script, see redflag agents --he
 	f.BoolVar(&rollback, "rollback", false, "return the selected machines to the version that each had before; to undo a rollout, use redflag rollout rollback")
 	f.BoolVar(&watch, "watch", false, watchHelp)
 	f.BoolVar(&dry, "dry-run", false, "create nothing, but show each site's estimated download and its duration, whether it fits into the monthly data cap, and any warnings")
-	addOldYes(f, &yes)
+	f.BoolVar(&yes, "yes", false, yesRebootHelp)
 	f.StringVar(&req.Reason, "reason", "", "reason for the audit log and the report, such as the number of a change request")
 	plan.add(cmd)
 	f.StringVar(&req.ID, "rollout-id", "", rolloutIDHelp)

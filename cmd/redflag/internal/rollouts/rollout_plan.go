@@ -24,7 +24,7 @@ type planFlags struct {
 	waves, windows, gates, retries []string
 	regions                        []string
 	success, failures              int
-	noRetry, dynamic               bool
+	noRetry                        bool
 	timeout, expiry, soak          time.Duration
 	terms                          termFlags
 }
@@ -49,13 +49,12 @@ func (p *planFlags) addCommon(cmd *cobra.Command) {
 	f.StringSliceVar(&p.retries, "retry", nil, "retry rule for an error class: network=4 for four tries, or network=4:1m:30m to wait at least 1m and at most 30m between the tries")
 	f.BoolVar(&p.noRetry, "no-retry", false, "disable automatic retries")
 	f.DurationVar(&p.timeout, "timeout", time.Duration(api.DefaultTimeout), "time limit for an agent to finish the command after receiving it; waiting, such as for a maintenance window, does not count")
-	p.addOld(f)
 	f.DurationVar(&p.expiry, "expires", time.Duration(api.DefaultExpiry), "how long the rollout lasts; afterwards no further wave opens, and commands that no agent has received time out; without this flag, an install is extended for as long as it must wait for waves, windows or freezes")
 }
 
 func (p *planFlags) plan() (api.Plan, error) {
 	plan := api.Plan{
-		RegionOrder: p.regions, SuccessPercent: p.success, MaxFailurePercent: p.failures, Dynamic: p.dynamic,
+		RegionOrder: p.regions, SuccessPercent: p.success, MaxFailurePercent: p.failures,
 		Timeout: api.Duration(p.timeout), Expiry: api.Duration(p.expiry), Soak: api.Duration(p.soak),
 	}
 	if len(p.waves)+len(p.regions) > 0 && !p.cmd.Flags().Changed("max-failure-ratio") {

@@ -26,7 +26,7 @@ func PrintWaveTimes(cmd *cobra.Command, client *api.Client, req *api.CreateRollo
 	}
 	if err != nil {
 		cli.PrintWarning(cmd, "it is not known when the waves can begin: "+err.Error())
-	} else if estimate != nil {
+	} else {
 		printForecast(cmd.ErrOrStderr(), estimate)
 	}
 }
