@@ -18,7 +18,7 @@ const returnTime = 30 * time.Second
 // from before the install. If the reboot has had to wait, that record may be outdated, so the function inspects the machine
 // again.
 func (e *Executor) runningWorkloads(ctx context.Context, t *task) *workloads.Record {
-	if recorded := e.engine.WorkloadsBefore(t.Install); recorded != nil && !t.rebootWaits {
+	if recorded := e.patches.WorkloadsBefore(t.Install); recorded != nil && !t.rebootWaits {
 		return recorded
 	}
 	return workloads.Take(ctx, e.system)

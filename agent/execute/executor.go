@@ -56,6 +56,7 @@ type Executor struct {
 	journal         *journal.Journal
 	versions        *versions.Store
 	engine          *install.Engine
+	patches         *install.PatchInstaller
 	targets         Targets
 	fetcher         *fetch.Fetcher
 	images          Images
@@ -144,9 +145,10 @@ func New(cfg Config) *Executor {
 			return api.Settings{Values: map[api.SettingKey]string{api.SettingAgentScan: "0s"}}
 		}
 	}
+	engine := &install.Engine{Store: cfg.Versions, Host: cfg.Host}
 	return &Executor{
 		fetcher: cfg.Fetcher, link: cfg.Link, network: cfg.Network,
-		journal: cfg.Journal, versions: cfg.Versions, engine: &install.Engine{Store: cfg.Versions, Host: cfg.Host},
+		journal: cfg.Journal, versions: cfg.Versions, engine: engine, patches: install.RegisterPatches(engine),
 		targets: cfg.Targets, images: cfg.Images, onScan: cfg.OnScan, onAnswer: cfg.OnAnswer,
 		log: cfg.Logger, wake: make(chan struct{}, 1), news: make(chan struct{}), onIncident: cfg.OnIncident,
 		machine: cfg.Machine, system: cfg.System, readiness: cfg.Readiness, settings: cfg.Settings, scans: newSchedule(),

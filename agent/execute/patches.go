@@ -58,7 +58,7 @@ func (e *Executor) dryRunPatches(ctx context.Context, t *task) error {
 	}
 	e.setPhase(t, api.PhaseChecking)
 	out := &process.Tail{}
-	result, err := e.engine.DryRun(ctx, proposal, e.excluded(), out)
+	result, err := e.patches.DryRun(ctx, proposal, e.excluded(), out)
 	t.Log = &api.ExecutionLog{Stdout: out.String(), Patches: result}
 	if err == nil {
 		t.log.Info("dry run of patch set finished", "packages", result.Installed, "kept_back", len(result.Kept))
@@ -133,7 +133,7 @@ func (e *Executor) addPatchResult(t *task, outcome error) {
 	if !installsPatchSet(t.Entry) {
 		return
 	}
-	result, err := e.engine.PatchResult(t.agent, *t.Install)
+	result, err := e.patches.PatchResult(t.agent, *t.Install)
 	if err != nil {
 		t.log.Warn("machine not compared with the patch set", telemetry.KeyError, err)
 	}
@@ -162,7 +162,7 @@ func (e *Executor) reportStillBroken(t *task, outcome error) {
 		return
 	}
 	nothingToUndo := &install.Progress{New: versions.Record{Name: t.cmd.Artifact}}
-	broken, err := e.engine.StillBroken(t.agent, *cmp.Or(t.Install, nothingToUndo))
+	broken, err := e.patches.StillBroken(t.agent, *cmp.Or(t.Install, nothingToUndo))
 	if err != nil {
 		t.log.Warn("health not checked after the rollback", telemetry.KeyError, err)
 	}

@@ -81,7 +81,7 @@ func (t *task) brokenServices() *workloads.Record {
 // the task waits for a reboot, because that wait may last for days.
 func (e *Executor) startBrokenServices(t *task) {
 	if victims := t.brokenServices(); victims != nil {
-		e.engine.StartBrokenWorkloads(t.agent, victims, t.log)
+		e.patches.StartBrokenWorkloads(t.agent, victims, t.log)
 	}
 }
 
@@ -93,7 +93,7 @@ func (e *Executor) finishRepair(t *task, err error) error {
 	switch victims := t.brokenServices(); {
 	case victims != nil:
 		e.startBrokenServices(t)
-		outcome = e.describeRollback(t, err) + ", and " + e.engine.DescribeRecovery(t.agent, victims)
+		outcome = e.describeRollback(t, err) + ", and " + e.patches.DescribeRecovery(t.agent, victims)
 	case t.repair == nil:
 		return err
 	case t.repair.Kernel && err != nil && !errors.Is(err, errCancelled):
@@ -141,7 +141,7 @@ func (e *Executor) reportRepairOutcome(en *journal.Entry) {
 // describeRollback returns a sentence that says how far the rollback of a harmful patch set has got. If only the set's kernel is
 // left, the function also queues a second rollback that removes the kernel.
 func (e *Executor) describeRollback(t *task, err error) string {
-	if e.engine.KernelRollbackPending(context.WithoutCancel(t.agent), *t.Install) {
+	if e.patches.KernelRollbackPending(context.WithoutCancel(t.agent), *t.Install) {
 		rest := *cmp.Or(t.repair, &journal.Repair{Of: t.cmd.ID, Victims: t.Install.Victims})
 		rest.Kernel = true
 		if err := e.queueRollback(&t.cmd, rest); err != nil {

@@ -33,7 +33,7 @@ func (e *Executor) rollback(ctx context.Context, t *task) error {
 		t.log.Info("nothing to roll back: the machine does not have the version", "version", undoes)
 		return e.finishWithoutChange(ctx, t)
 	}
-	if err := e.engine.CheckRollback(cur); err != nil {
+	if err := e.patches.CheckRollback(cur); err != nil {
 		return err
 	}
 	if t.cmd.Undoes != "" && e.agentWasReplaced(cur) {

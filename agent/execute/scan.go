@@ -101,7 +101,7 @@ func (e *Executor) scanMachine(ctx context.Context, log hclog.Logger) *api.Inven
 	}
 	inv.Artifacts = installed
 	inv.Images = system.WithComposeTags(inv.Images, e.bundlesWithImages(installed))
-	if why := e.engine.RefusedReboot(); why != "" {
+	if why := e.patches.RefusedReboot(); why != "" {
 		inv.Reboot = cmp.Or(inv.Reboot, "a patch set needs it") + "; the machine has refused to reboot: " + why
 	}
 	return inv

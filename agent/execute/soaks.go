@@ -227,7 +227,7 @@ func (e *Executor) checkSoak(ctx context.Context, s *activeSoak) bool {
 	if s.Problem != had {
 		s.Problem = e.appendLastOutput(ctx, s.Problem, s.Broken())
 		e.log.Warn("machine failed its soak", telemetry.KeyCommand, id, "problem", s.Problem)
-		if err := e.engine.SoakFailed(context.WithoutCancel(ctx), s.version, s.Broken()); err != nil {
+		if err := e.patches.SoakFailed(context.WithoutCancel(ctx), s.version, s.Broken()); err != nil {
 			e.log.Warn("harm of the patch set not recorded", telemetry.KeyCommand, id, telemetry.KeyError, err)
 		}
 	}

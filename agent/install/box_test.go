@@ -37,7 +37,7 @@ func (b box) engine(tb testing.TB) *Engine {
 	if next, err := UpdatedBinary(s.Dir, exe); err == nil && next != "" {
 		exe = next
 	}
-	return &Engine{Store: s, Host: Host{
+	e := &Engine{Store: s, Host: Host{
 		DeviceType: "test-device", ModulesDir: b.Path("modules"), Executable: exe, ServiceBinary: b.Path("base"),
 		Dpkg:       b.DpkgArgs(),
 		Machine:    packages.Of(&system.System{Dpkg: b.DpkgArgs()}),
@@ -45,6 +45,8 @@ func (b box) engine(tb testing.TB) *Engine {
 		Prove:  func(context.Context, string) error { return nil },
 		Polled: func(context.Context) error { return nil },
 	}}
+	RegisterPatches(e)
+	return e
 }
 
 // begin journals a job.

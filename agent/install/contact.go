@@ -8,15 +8,15 @@ import (
 	"redflag/internal/base/telemetry"
 )
 
-func (j *Job) needsContact() bool { return j.Confirm != nil && j.spec().ContactWithin > 0 }
+func (j *Job) needsContact() bool { return j.Confirm != nil && j.Spec().ContactWithin > 0 }
 
 // checkHealthAndContact runs the health checks, and then waits until a node is reachable. If the agent restarts
 // during that wait, the checks are not repeated, because they may need the network.
-func (e *Engine) checkHealthAndContact(ctx context.Context, job *Job) error {
+func (e *Engine) checkHealthAndContact(ctx context.Context, how Installer, job *Job) error {
 	if job.Healthy {
 		return e.checkContact(ctx, job)
 	}
-	err := e.runHealthChecks(ctx, job)
+	err := e.runHealthChecks(ctx, how, job)
 	if err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -24,11 +24,12 @@ func (e *Engine) checkHealthAndContact(ctx context.Context, job *Job) error {
 		job.Log.Warn("health gate failed", telemetry.KeyError, err)
 		return e.startRollback(job, err)
 	}
-	if checks := len(job.spec().Checks); checks > 0 {
+	if checks := len(job.Spec().Checks); checks > 0 {
 		job.Log.Info("health gate passed", "checks", checks)
 	}
 	e.warnOfOldProcesses(ctx, job)
-	onTrial := job.Trial.New != job.Trial.Previous && job.Trial.New == e.Host.Machine.RunningKernel() // the machine has rebooted although its reboot command seemed to fail
+	k, ok := how.(KernelChanger)
+	onTrial := ok && k.RunsTrialKernel(job) // the machine has rebooted although its reboot command seemed to fail
 	unchangedSinceContact := job.Confirmed && job.Restart == RestartNone && !onTrial
 	if !job.needsContact() || unchangedSinceContact {
 		return e.enterStage(job, StageCommitting)
@@ -45,29 +46,27 @@ func (e *Engine) checkContact(ctx context.Context, job *Job) error {
 	return e.nextOrRollBack(job, StageCommitting, err)
 }
 
-// checkContactAfterFailure checks that a node is still reachable after a patch set has failed. Normally only the failed packages
-// are rolled back. If the machine has lost its network, this function changes the failure's class so that the whole set is rolled
-// back.
-func (e *Engine) checkContactAfterFailure(ctx context.Context, job *Job) error {
-	partial := job.spec().Kind() == api.InstallPatches && job.Cause != nil && !job.needsFullRollback()
-	repairing := len(job.Broken) > 0
-	if !job.needsContact() || !partial || repairing {
+// checkContactAfterFailure checks that a node is still reachable before a PartialReverter rolls back only a part of a failed
+// install. If the machine has lost its network, this function changes the failure's class so that everything is rolled back.
+func (e *Engine) checkContactAfterFailure(ctx context.Context, how Installer, job *Job) error {
+	if r, ok := how.(PartialReverter); !ok || !job.needsContact() || !r.MayWidenRevert(job) {
 		return nil
 	}
 	err := job.Confirm(ctx, false)
 	if err == nil || api.ClassOf(err) != api.ErrorHealth {
 		return err
 	}
-	job.Cause = &api.Failure{Class: api.ErrorHealth, Message: clipCause(err.Error() + "; " + job.Cause.Message)}
+	job.Cause = &api.Failure{Class: api.ErrorHealth, Message: ClipCause(err.Error() + "; " + job.Cause.Message)}
 	return e.save(job)
 }
 
-// checkContactBeforeWait checks that a node is still reachable when the reboot of a patch set is postponed. The check cannot wait
-// for the reboot, which may be weeks away. If the new packages have cut the machine off, the function starts the rollback.
+// checkContactBeforeWait checks that a node is still reachable when the reboot of a Postponer has to wait. The check cannot wait
+// for the reboot, which may be weeks away. If the install has cut the machine off, the function starts the rollback.
 // Otherwise it returns result, which is the error of the reboot stage.
-func (e *Engine) checkContactBeforeWait(ctx context.Context, job *Job, result error) error {
+func (e *Engine) checkContactBeforeWait(ctx context.Context, how Installer, job *Job, result error) error {
 	waits := result != nil && ctx.Err() == nil && job.Stage == StageRebooting
-	mustCheck := !job.Confirmed && job.needsContact() && job.spec().Kind() == api.InstallPatches
+	_, inUse := how.(Postponer)
+	mustCheck := inUse && !job.Confirmed && job.needsContact()
 	if !waits || !mustCheck {
 		return result
 	}

@@ -13,25 +13,25 @@ import (
 	"redflag/api"
 )
 
-// dirTransaction is the directory that holds the state of a running call of the package manager.
-const dirTransaction = "transaction"
+// DirTransaction is the directory that holds the state of a running call of the package manager.
+const DirTransaction = "transaction"
 
 // debInstaller installs a Debian package. It relies on dpkg's database, and not on RedFlag's own records, to learn
 // what is installed and what a rollback must restore, because administrators and other tools install packages too.
 type debInstaller struct {
-	fileInstaller
+	FileInstaller
 	host *Host
 }
 
 func (d *debInstaller) database() dpkg.Database { return dpkg.Database{Args: d.host.Dpkg} }
 
-// stage checks that the package may be installed, and saves everything that a rollback needs. If the check or the saving fails,
+// Stage checks that the package may be installed, and saves everything that a rollback needs. If the check or the saving fails,
 // the install is refused.
-func (d *debInstaller) stage(ctx context.Context, job *Job) error {
+func (d *debInstaller) Stage(ctx context.Context, job *Job) error {
 	if err := d.removeWorkFiles(job); err != nil { // remove the leftovers of an install that never finished
 		return err
 	}
-	if err := d.fileInstaller.stage(ctx, job); err != nil {
+	if err := d.FileInstaller.Stage(ctx, job); err != nil {
 		return err
 	}
 	next, err := dpkg.ReadControl(ctx, d.file(job.New))
@@ -61,7 +61,7 @@ func (d *debInstaller) testPackagedAgent(ctx context.Context, job *Job, now dpkg
 	if err != nil || !ours {
 		return err
 	}
-	program := d.store.Path(job.New.Name, "agent-to-prove")
+	program := d.Store.Path(job.New.Name, "agent-to-prove")
 	defer os.Remove(program) //nolint:errcheck // the next install replaces it
 	err = dpkg.ExtractProgram(ctx, d.file(job.New), d.host.ServiceBinary, program)
 	if err == nil {
@@ -101,8 +101,8 @@ func (d *debInstaller) checkReplaceable(ctx context.Context, job *Job, now dpkg.
 	return err
 }
 
-func (d *debInstaller) configuration(job *Job) configuration {
-	return configuration{store: d.store, db: d.database(), job: job, immediate: job.Stage == StageReverting}
+func (d *debInstaller) configuration(job *Job) ConfigKeeper {
+	return ConfigKeeper{Store: d.Store, Database: d.database(), Job: job, immediate: job.Stage == StageReverting}
 }
 
 // packageChangeTo returns the change that installs r, or that removes the job's package if r is nil.
@@ -114,16 +114,16 @@ func (d *debInstaller) packageChangeTo(ctx context.Context, job *Job, r *version
 	return []api.PackageChange{{Name: control.Package, Arch: control.Architecture, Version: control.Version}}, err
 }
 
-// afterHooks implements afterHooker. It saves the configuration files of the package.
-func (d *debInstaller) afterHooks(ctx context.Context, job *Job) error {
+// AfterHooks saves the configuration files of the package.
+func (d *debInstaller) AfterHooks(ctx context.Context, job *Job) error {
 	changes, err := d.packageChangeTo(ctx, job, &job.New)
 	if err != nil {
 		return err
 	}
-	return d.configuration(job).save(ctx, changes, []string{d.file(job.New)})
+	return d.configuration(job).Save(ctx, changes, []string{d.file(job.New)})
 }
 
-func (d *debInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
+func (d *debInstaller) Apply(ctx context.Context, job *Job) (Restart, error) {
 	install := func() error {
 		done, err := d.finishedWithoutAgent(ctx, job)
 		if err != nil || done {
@@ -136,14 +136,14 @@ func (d *debInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
 		return RestartNone, err
 	}
 	if job.IsRollback && job.Old != nil {
-		err = d.configuration(job).rollBack(ctx, job.Old, changes, install)
+		err = d.configuration(job).RollBack(ctx, job.Old, changes, install)
 	} else {
 		err = install()
 	}
 	if err != nil {
 		return RestartNone, err
 	}
-	return d.fileInstaller.apply(ctx, job)
+	return d.FileInstaller.Apply(ctx, job)
 }
 
 // finishedWithoutAgent reports whether dpkg has completed the install while the agent and its helper process were
@@ -161,7 +161,7 @@ func (d *debInstaller) finishedWithoutAgent(ctx context.Context, job *Job) (bool
 	return d.checkPackage(ctx, job.New) == nil, nil
 }
 
-func (d *debInstaller) verify(ctx context.Context, job *Job) error {
+func (d *debInstaller) Verify(ctx context.Context, job *Job) error {
 	if err := d.configurePending(ctx, job); err != nil {
 		return err
 	}
@@ -181,8 +181,8 @@ func (d *debInstaller) checkPackage(ctx context.Context, r versions.Record) erro
 	return err
 }
 
-// revert restores the state that dpkg had before the install, even if RedFlag had not installed that version.
-func (d *debInstaller) revert(ctx context.Context, job *Job) error {
+// Revert restores the state that dpkg had before the install, even if RedFlag had not installed that version.
+func (d *debInstaller) Revert(ctx context.Context, job *Job) error {
 	b, err := d.readBefore(ctx, job)
 	if err != nil {
 		return err
@@ -191,11 +191,11 @@ func (d *debInstaller) revert(ctx context.Context, job *Job) error {
 	if err != nil {
 		return err
 	}
-	err = d.configuration(job).rollBack(ctx, &job.New, changes, func() error { return d.revertPackage(ctx, job, b) })
+	err = d.configuration(job).RollBack(ctx, &job.New, changes, func() error { return d.revertPackage(ctx, job, b) })
 	if err != nil {
 		return err
 	}
-	return d.fileInstaller.revert(ctx, job)
+	return d.FileInstaller.Revert(ctx, job)
 }
 
 func (d *debInstaller) revertPackage(ctx context.Context, job *Job, b *debBefore) (err error) {
@@ -203,7 +203,7 @@ func (d *debInstaller) revertPackage(ctx context.Context, job *Job, b *debBefore
 	case job.Old != nil:
 		err = d.install(ctx, job, *job.Old)
 	case b.Lost != "":
-		return fmt.Errorf("%w: %s", errNoRollback, b.Lost)
+		return fmt.Errorf("%w: %s", ErrNoRollback, b.Lost)
 	case b.Package.Status == dpkg.ConfigFiles:
 		err = d.restoreRemovedState(ctx, job, b.Package.Qualified())
 	default:
@@ -216,7 +216,7 @@ func (d *debInstaller) revertPackage(ctx context.Context, job *Job, b *debBefore
 		return finishErr
 	}
 	for _, f := range b.Files {
-		if restoreErr := f.restore(d.store.Path(job.New.Name, dirBefore)); restoreErr != nil {
+		if restoreErr := f.restore(d.Store.Path(job.New.Name, dirBefore)); restoreErr != nil {
 			return errors.Join(err, restoreErr)
 		}
 	}
@@ -259,17 +259,17 @@ func (d *debInstaller) remove(ctx context.Context, job *Job) error {
 // restoreRemovedState returns a package to dpkg's state "config-files", in which it is removed but its configuration
 // remains.
 func (d *debInstaller) restoreRemovedState(ctx context.Context, job *Job, name string) error {
-	if err := d.dpkg(ctx, job, "--force-depends", "--unpack", d.store.Path(job.New.Name, dirBefore, fileRemoved)); err != nil {
+	if err := d.dpkg(ctx, job, "--force-depends", "--unpack", d.Store.Path(job.New.Name, dirBefore, fileRemoved)); err != nil {
 		return err
 	}
 	return d.dpkg(ctx, job, "--force-remove-reinstreq", "--remove", name)
 }
 
-// afterRevert adds dpkg's unfinished work to the failure message, because apt refuses to run until that work is
+// AfterRevert adds dpkg's unfinished work to the failure message, because apt refuses to run until that work is
 // done.
-func (d *debInstaller) afterRevert(ctx context.Context, job *Job) error {
+func (d *debInstaller) AfterRevert(ctx context.Context, job *Job) error {
 	if problem := d.database().Problem(ctx); problem != "" && job.Cause != nil {
-		job.Cause.Message = clipCause(job.Cause.Message + "; " + problem)
+		job.Cause.Message = ClipCause(job.Cause.Message + "; " + problem)
 	}
 	return nil
 }
@@ -299,16 +299,16 @@ func (d *debInstaller) configurePending(ctx context.Context, job *Job) error {
 	return d.dpkg(ctx, job, args...)
 }
 
-func (d *debInstaller) cleanup(_ context.Context, job *Job) error {
+func (d *debInstaller) Cleanup(_ context.Context, job *Job) error {
 	if job.Stuck != "" {
-		job.Log.Warn("what was there before the install is kept", "path", d.store.Path(job.New.Name, dirBefore))
+		job.Log.Warn("what was there before the install is kept", "path", d.Store.Path(job.New.Name, dirBefore))
 		return nil
 	}
 	return d.removeWorkFiles(job)
 }
 
 func (d *debInstaller) removeWorkFiles(job *Job) error {
-	return errors.Join(os.RemoveAll(d.store.Path(job.New.Name, dirBefore)), os.RemoveAll(d.store.Path(job.New.Name, fileRestoring)), os.RemoveAll(d.transactionDir(job)))
+	return errors.Join(os.RemoveAll(d.Store.Path(job.New.Name, dirBefore)), os.RemoveAll(d.Store.Path(job.New.Name, FileRestoring)), os.RemoveAll(d.transactionDir(job)))
 }
 
 func (d *debInstaller) install(ctx context.Context, job *Job, r versions.Record) error {
@@ -324,21 +324,21 @@ func (d *debInstaller) dpkg(ctx context.Context, job *Job, args ...string) error
 		Argv:     append(append([]string{"dpkg"}, d.host.Dpkg...), args...),
 		Env:      dpkg.Env,
 		HoldLock: d.database().FrontendLock(), AwaitLock: d.database().Lock(),
-		Timeout: job.timeout(),
-	}, &job.out)
+		Timeout: job.StepTimeout(),
+	}, &job.Out)
 	if err == nil {
-		job.out.Reset()
+		job.Out.Reset()
 	}
 	return err
 }
 
 func (d *debInstaller) transactionDir(job *Job) string {
-	return d.store.Path(job.New.Name, dirTransaction)
+	return d.Store.Path(job.New.Name, DirTransaction)
 }
 
-// checkInstalled returns an error unless dpkg has the package and all its files are unchanged. Administrators and
+// CheckInstalled returns an error unless dpkg has the package and all its files are unchanged. Administrators and
 // other tools may have removed or replaced them.
-func (d *debInstaller) checkInstalled(ctx context.Context, job *Job) error {
+func (d *debInstaller) CheckInstalled(ctx context.Context, job *Job) error {
 	if err := d.checkPackage(ctx, job.New); err != nil {
 		return err
 	}
@@ -354,5 +354,5 @@ func (d *debInstaller) checkInstalled(ctx context.Context, job *Job) error {
 }
 
 func (d *debInstaller) file(r versions.Record) string {
-	return d.store.Files(&r, r.FileName)
+	return d.Store.Files(&r, r.FileName)
 }

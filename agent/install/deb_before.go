@@ -50,13 +50,13 @@ func (b *debBefore) wasUnfinished(p dpkg.Package) bool {
 // saveStateBefore saves the currently installed package and dpkg's state, so that a rollback can restore them. It fails if the
 // package cannot be saved, unless the payload was published with --no-rollback.
 func (d *debInstaller) saveStateBefore(ctx context.Context, job *Job, now dpkg.Package) error {
-	dir := d.store.Path(job.New.Name, dirBefore)
+	dir := d.Store.Path(job.New.Name, dirBefore)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("make directory for what is installed now: %w", err)
 	}
 	b := &debBefore{Package: now}
 	err := d.saveInstalledPackage(ctx, job, now)
-	if err != nil && ctx.Err() == nil && job.spec().NoRollback {
+	if err != nil && ctx.Err() == nil && job.Spec().NoRollback {
 		job.Log.Warn("package before the install cannot be kept; its publisher allows that", "package", now.String(), telemetry.KeyError, err)
 		b.Lost = err.Error()
 		job.Old = nil
@@ -76,7 +76,7 @@ func (d *debInstaller) saveStateBefore(ctx context.Context, job *Job, now dpkg.P
 // The function then assumes that the package was not installed.
 func (d *debInstaller) readBefore(ctx context.Context, job *Job) (*debBefore, error) {
 	b := &debBefore{}
-	err := durable.ReadJSON(d.store.Path(job.New.Name, dirBefore, fileBefore), maxBefore, b)
+	err := durable.ReadJSON(d.Store.Path(job.New.Name, dirBefore, fileBefore), maxBefore, b)
 	if errors.Is(err, fs.ErrNotExist) {
 		next, err := dpkg.ReadControl(ctx, d.file(job.New))
 		b.Package = dpkg.Package{Name: next.Package, Status: dpkg.NotInstalled}
@@ -94,10 +94,10 @@ func (d *debInstaller) saveInstalledPackage(ctx context.Context, job *Job, now d
 	if !now.Status.Complete() {
 		job.Old = nil
 		job.New.Previous = ""
-		if err := d.store.SaveRecord(job.New); err != nil || now.Status == dpkg.NotInstalled {
+		if err := d.Store.SaveRecord(job.New); err != nil || now.Status == dpkg.NotInstalled {
 			return err
 		}
-		return d.database().Repack(ctx, now, d.store.Path(job.New.Name, dirBefore, fileRemoved))
+		return d.database().Repack(ctx, now, d.Store.Path(job.New.Name, dirBefore, fileRemoved))
 	}
 	if job.Old != nil {
 		old, err := dpkg.ReadControl(ctx, d.file(*job.Old))
@@ -115,7 +115,7 @@ func (d *debInstaller) importInstalled(ctx context.Context, job *Job, now dpkg.P
 		Name: job.New.Name, Version: ownversion.Adopted(now.Version), FileName: "package.deb",
 		Install: &api.Install{Type: api.InstallDeb},
 	}
-	err := d.store.Put(&old, func(dir string) error {
+	err := d.Store.Put(&old, func(dir string) error {
 		to := filepath.Join(dir, old.FileName)
 		name := fmt.Sprintf("%s_%s_%s.deb", now.Name, strings.ReplaceAll(now.Version, ":", "%3a"), now.Arch)
 		cached, err := os.Open(filepath.Join(d.database().Root(), aptArchives, name))
@@ -131,5 +131,5 @@ func (d *debInstaller) importInstalled(ctx context.Context, job *Job, now dpkg.P
 	job.Log.Info("package before the install is kept", "package", now.String())
 	job.Old = &old
 	job.New.Previous = old.FolderName()
-	return d.store.SaveRecord(job.New)
+	return d.Store.SaveRecord(job.New)
 }

@@ -17,8 +17,8 @@ const dirDryRun = "rehearsal"
 
 // DryRun makes a dry run: it downloads a proposed patch set, which is not signed yet, and reports what installing
 // it would change. It changes nothing on the machine.
-func (e *Engine) DryRun(ctx context.Context, proposal api.Content, unwanted excluded.Packages, out io.Writer) (*api.PatchResult, error) {
-	dir := e.Store.Path(api.PatchesArtifact, dirDryRun)
+func (p *PatchInstaller) DryRun(ctx context.Context, proposal api.Content, unwanted excluded.Packages, out io.Writer) (*api.PatchResult, error) {
+	dir := p.store.Path(api.PatchesArtifact, dirDryRun)
 	if err := os.RemoveAll(dir); err != nil { // left over from a dry run that was killed
 		return nil, err
 	}
@@ -26,13 +26,13 @@ func (e *Engine) DryRun(ctx context.Context, proposal api.Content, unwanted excl
 		return nil, fmt.Errorf("make a directory for the dry run: %w", err)
 	}
 	defer os.RemoveAll(dir) //nolint:errcheck // the next dry run removes it
-	manager, err := e.patchInstaller().manager()
+	manager, err := p.manager()
 	if err != nil {
 		return nil, err
 	}
-	job := &patchset.Job{DryRun: true, File: dir + "/set.json", Dir: dir + "/" + dirPatches, Binary: e.Host.Executable, Socket: e.Host.Contents}
-	job.History = e.Store.Path(api.PatchesArtifact, fileHistory)
-	job.Saved = e.Store.Path(api.PatchesArtifact, dirSaved)
+	job := &patchset.Job{DryRun: true, File: dir + "/set.json", Dir: dir + "/" + dirPatches, Binary: p.host.Executable, Socket: p.host.Contents}
+	job.History = p.store.Path(api.PatchesArtifact, fileHistory)
+	job.Saved = p.store.Path(api.PatchesArtifact, dirSaved)
 	job.Excluded = unwanted
 	if err := local.New(job.Socket).Get(ctx, proposal, job.File, func(int64) {}); err != nil {
 		return nil, api.Failf(api.ErrorNetwork, "fetch the proposed patch set: %w", err)
@@ -41,12 +41,12 @@ func (e *Engine) DryRun(ctx context.Context, proposal api.Content, unwanted excl
 	if err != nil {
 		return nil, err
 	}
-	job.LimitTo(e.Host.Machine.Facts().Release())
-	job.FirstPlan = e.patchInstaller().firstPlanPath(api.PatchesArtifact, job.Set)
-	if job.OtherRelease() || e.patchInstaller().isAlreadyUpgraded(job) {
+	job.LimitTo(p.host.Machine.Facts().Release())
+	job.FirstPlan = p.firstPlanPath(api.PatchesArtifact, job.Set)
+	if job.OtherRelease() || p.isAlreadyUpgraded(job) {
 		return &api.PatchResult{Sources: job.Foreign}, nil
 	}
-	if err := e.patchInstaller().checkUpgrader(manager, job.Set); err != nil {
+	if err := p.checkUpgrader(manager, job.Set); err != nil {
 		return nil, err
 	}
 	plan, err := manager.Prepare(ctx, job, out)
@@ -56,5 +56,5 @@ func (e *Engine) DryRun(ctx context.Context, proposal api.Content, unwanted excl
 	if job.Set.Upgrade == nil {
 		warnLoaderStays(plan)
 	}
-	return &plan.Result, e.patchInstaller().omitPackagesInUse(ctx, manager, plan)
+	return &plan.Result, p.omitPackagesInUse(ctx, manager, plan)
 }

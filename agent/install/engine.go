@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	// maxTries limits how often a reboot, the start of a new agent binary or a similar step is tried in a row.
-	maxTries = 3
+	// MaxTries limits how often a reboot, the start of a new agent binary or a similar step is tried in a row.
+	MaxTries = 3
 	// rebootWait is how long a machine may take to shut down after the reboot command.
 	rebootWait = 10 * time.Minute
 	// refusalWait is how long the agent waits after a reboot command has failed. The command can fail
@@ -38,6 +38,7 @@ type Engine struct {
 	Store *versions.Store
 	Host  Host
 
+	registered map[api.InstallType]Installer
 	// step is called before and after each write to the journal, so that tests can simulate a crash there.
 	step func(name string) error
 }
@@ -77,7 +78,7 @@ func (e *Engine) Prefetch(ctx context.Context, job *Job) error {
 		return err
 	}
 	job.ahead = true
-	err = how.stage(ctx, job)
+	err = how.Stage(ctx, job)
 	e.discardStaged(context.WithoutCancel(ctx), how, job)
 	return e.withOutput(job, err)
 }
@@ -94,16 +95,16 @@ func (e *Engine) CheckInstalled(ctx context.Context, r versions.Record, log hclo
 	if err != nil {
 		return err
 	}
-	err = how.checkInstalled(ctx, job)
+	err = how.CheckInstalled(ctx, job)
 	if err == nil {
-		err = checks.Run(ctx, e.checksOf(job), &job.out)
+		err = checks.Run(ctx, checksOf(how, job), &job.Out)
 	}
 	return e.withOutput(job, err)
 }
 
 // runStage runs the current stage of a job, and writes the next stage to the journal. done is true once the job has
 // finished.
-func (e *Engine) runStage(ctx context.Context, how installer, job *Job) (done bool, err error) {
+func (e *Engine) runStage(ctx context.Context, how Installer, job *Job) (done bool, err error) {
 	if job.Begun() { // once the machine is being changed, only each stage's own timeout applies, not the command's deadline
 		var cancel context.CancelFunc
 		ctx, cancel = transaction.UntilStop(ctx, job.Stop)
@@ -116,19 +117,19 @@ func (e *Engine) runStage(ctx context.Context, how installer, job *Job) (done bo
 		if err := e.checkCanRestartUnits(job); err != nil {
 			return false, err
 		}
-		if err := how.stage(ctx, job); err != nil {
+		if err := how.Stage(ctx, job); err != nil {
 			e.discardStaged(steady, how, job)
 			return false, e.withOutput(job, err)
 		}
-		job.downloaded()
+		job.NotifyDownloaded()
 		return false, e.enterStage(job, StageStaged)
 	case StageStaged:
 		err := context.Cause(ctx)
 		if err == nil {
-			err = job.begin()
+			err = job.NotifyBegin()
 		}
-		if b, ok := how.(afterHooker); ok && err == nil {
-			err = b.afterHooks(ctx, job)
+		if b, ok := how.(AfterHooker); ok && err == nil {
+			err = b.AfterHooks(ctx, job)
 		}
 		if err != nil {
 			if !isAgentStopping(ctx) {
@@ -141,26 +142,27 @@ func (e *Engine) runStage(ctx context.Context, how installer, job *Job) (done bo
 			}
 			return false, err
 		}
-		e.recordInvocations(steady, job)
+		e.recordInvocations(steady, how, job)
 		return false, e.enterStage(job, StageApplying)
 	case StageApplying:
 		return false, e.apply(steady, how, job)
 	case StageRebooting:
-		return false, e.checkContactBeforeWait(ctx, job, e.reboot(ctx, how, job))
+		return false, e.checkContactBeforeWait(ctx, how, job, e.reboot(ctx, how, job))
 	case StageProving:
 		return false, e.awaitNewAgentPoll(ctx, job)
 	case StageVerifying:
 		return false, e.nextOrRollBack(job, StageChecking, e.verify(ctx, how, job))
 	case StageChecking:
-		if job.resumed && job.Trial.Started && !job.Healthy { // a reboot during the checks may have returned the machine to its previous kernel
+		k, ok := how.(KernelChanger)
+		if ok && job.resumed && k.TrialHasStarted(job) && !job.Healthy { // a reboot during the checks may have returned the machine to its previous kernel
 			return false, e.enterStage(job, StageVerifying)
 		}
-		return false, e.checkHealthAndContact(ctx, job)
+		return false, e.checkHealthAndContact(ctx, how, job)
 	case StageCommitting:
-		if job.resumed && !how.repeatable() {
+		if job.resumed && !how.Repeatable() {
 			return false, e.startRollback(job, errInterrupted)
 		}
-		return false, e.nextOrRollBack(job, StageCleaning, how.commit(steady, job))
+		return false, e.nextOrRollBack(job, StageCleaning, how.Commit(steady, job))
 	case StageCleaning:
 		if job.Cause == nil {
 			job.New.Unproven = false
@@ -171,12 +173,12 @@ func (e *Engine) runStage(ctx context.Context, how installer, job *Job) (done bo
 				job.Log.Warn("success of the install not recorded; the next command for this version installs it again", telemetry.KeyError, err)
 			}
 		}
-		if err := how.cleanup(steady, job); err != nil {
+		if err := how.Cleanup(steady, job); err != nil {
 			job.Log.Warn("leftovers of the install not removed", telemetry.KeyError, err)
 		}
-		return true, job.outcome()
+		return true, job.outcome(how)
 	case StageReverting:
-		if err := e.checkContactAfterFailure(ctx, job); err != nil {
+		if err := e.checkContactAfterFailure(ctx, how, job); err != nil {
 			return false, err
 		}
 		return false, e.revertStage(ctx, how, job)
@@ -191,13 +193,15 @@ func isAgentStopping(ctx context.Context) bool {
 	return ctx.Err() != nil && errors.Is(context.Cause(ctx), context.Canceled)
 }
 
-func (j *Job) downloaded() {
+// NotifyDownloaded calls Downloaded, if that is set.
+func (j *Job) NotifyDownloaded() {
 	if j.Downloaded != nil {
 		j.Downloaded()
 	}
 }
 
-func (j *Job) begin() error {
+// NotifyBegin calls Begin, if that is set.
+func (j *Job) NotifyBegin() error {
 	if j.Begin == nil {
 		return nil
 	}
@@ -206,11 +210,11 @@ func (j *Job) begin() error {
 
 var errInterrupted = errors.New("the install was interrupted")
 
-func (e *Engine) apply(ctx context.Context, how installer, job *Job) error {
-	if job.resumed && !how.repeatable() {
+func (e *Engine) apply(ctx context.Context, how Installer, job *Job) error {
+	if job.resumed && !how.Repeatable() {
 		return e.startRollback(job, errInterrupted)
 	}
-	restart, err := how.apply(ctx, job)
+	restart, err := how.Apply(ctx, job)
 	if errors.Is(err, transaction.ErrDetached) {
 		return err
 	}
@@ -242,7 +246,7 @@ func (e *Engine) nextOrRollBack(job *Job, next Stage, err error) error {
 	if errors.Is(err, transaction.ErrDetached) {
 		return err
 	}
-	if errors.Is(err, errRebootAgain) {
+	if errors.Is(err, ErrRebootAgain) {
 		return e.enterStage(job, StageRebooting)
 	}
 	if err != nil {
@@ -255,7 +259,7 @@ func (e *Engine) nextOrRollBack(job *Job, next Stage, err error) error {
 func (e *Engine) startRollback(job *Job, cause error) error {
 	cause = e.withOutput(job, cause)
 	job.Log.Warn("install failed, rolling back", "stage", string(job.Stage), telemetry.KeyError, cause)
-	job.Cause = &api.Failure{Class: ClassOf(cause), Message: clipCause(cause.Error())}
+	job.Cause = &api.Failure{Class: ClassOf(cause), Message: ClipCause(cause.Error())}
 	return e.enterStage(job, StageReverting)
 }
 
@@ -287,28 +291,29 @@ func (e *Engine) callTestHook(name string) error {
 }
 
 // discardStaged removes the staged files of a job that has not changed the machine.
-func (e *Engine) discardStaged(ctx context.Context, how installer, job *Job) {
-	if err := errors.Join(how.cleanup(ctx, job), e.Store.Discard(job.New.Name)); err != nil {
+func (e *Engine) discardStaged(ctx context.Context, how Installer, job *Job) {
+	if err := errors.Join(how.Cleanup(ctx, job), e.Store.Discard(job.New.Name)); err != nil {
 		job.Log.Warn("leftovers of the install not removed", telemetry.KeyError, err)
 	}
 }
 
 // withOutput appends the recent output of scripts and tools to err, if there is any.
 func (e *Engine) withOutput(job *Job, err error) error {
-	out := strings.TrimSpace(job.out.String())
+	out := strings.TrimSpace(job.Out.String())
 	if err == nil || out == "" {
 		return err
 	}
-	job.out.Reset()
+	job.Out.Reset()
 	return fmt.Errorf("%w; output: %s", err, out)
 }
 
 // outcome returns the result of a finished job.
-func (j *Job) outcome() error {
+func (j *Job) outcome(how Installer) error {
+	_, inPart := how.(PartialReverter)
 	switch {
 	case j.Cause == nil:
 		return nil
-	case j.Stuck != "" && j.New.Install.Kind() == api.InstallPatches:
+	case j.Stuck != "" && inPart:
 		return api.Failf(j.Cause.Class, "%s; %s", j.Cause.Message, j.Stuck)
 	case j.Stuck != "":
 		return api.Failf(j.Cause.Class, "%s; and the version before could not be restored: %s", j.Cause.Message, j.Stuck)
@@ -317,7 +322,8 @@ func (j *Job) outcome() error {
 	}
 }
 
-func clipCause(s string) string { return Clip(s, maxCause) }
+// ClipCause shortens the message of a failure to the length that nodes store.
+func ClipCause(s string) string { return Clip(s, maxCause) }
 
 // Clip shortens s to at most limit bytes by cutting out its middle, and removes secrets from URLs. It keeps the
 // beginning, which says what failed, and more of the end, where programs print the reason.

@@ -22,10 +22,10 @@ type execInstaller struct {
 	host *Host
 }
 
-func (x *execInstaller) repeatable() bool { return false }
+func (x *execInstaller) Repeatable() bool { return false }
 
-func (x *execInstaller) stage(ctx context.Context, job *Job) error {
-	if err := x.archiveInstaller.stage(ctx, job); err != nil {
+func (x *execInstaller) Stage(ctx context.Context, job *Job) error {
+	if err := x.archiveInstaller.Stage(ctx, job); err != nil {
 		return err
 	}
 	if x.stepPath(job, "install") == "" {
@@ -34,42 +34,42 @@ func (x *execInstaller) stage(ctx context.Context, job *Job) error {
 	return x.run(ctx, job, "pre") // the step pre may refuse the install, and must not change the machine
 }
 
-func (x *execInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
+func (x *execInstaller) Apply(ctx context.Context, job *Job) (Restart, error) {
 	if err := x.run(ctx, job, "install"); err != nil {
 		return RestartNone, err
 	}
-	return x.archiveInstaller.apply(ctx, job)
+	return x.archiveInstaller.Apply(ctx, job)
 }
 
-func (x *execInstaller) verify(ctx context.Context, job *Job) error {
+func (x *execInstaller) Verify(ctx context.Context, job *Job) error {
 	return x.run(ctx, job, "verify")
 }
 
-// checkInstalled verifies the bundle's files, and then runs its verify script if it has one.
-func (x *execInstaller) checkInstalled(ctx context.Context, job *Job) error {
-	if err := x.archiveInstaller.checkInstalled(ctx, job); err != nil {
+// CheckInstalled verifies the bundle's files, and then runs its verify script if it has one.
+func (x *execInstaller) CheckInstalled(ctx context.Context, job *Job) error {
+	if err := x.archiveInstaller.CheckInstalled(ctx, job); err != nil {
 		return err
 	}
 	return x.run(ctx, job, "verify")
 }
 
-func (x *execInstaller) commit(ctx context.Context, job *Job) error {
+func (x *execInstaller) Commit(ctx context.Context, job *Job) error {
 	return x.run(ctx, job, "commit")
 }
 
-func (x *execInstaller) revert(ctx context.Context, job *Job) error {
+func (x *execInstaller) Revert(ctx context.Context, job *Job) error {
 	if x.stepPath(job, "rollback") == "" {
-		return fmt.Errorf("%w: the bundle has no rollback step", errNoRollback)
+		return fmt.Errorf("%w: the bundle has no rollback step", ErrNoRollback)
 	}
 	if err := x.run(ctx, job, "rollback"); err != nil {
 		return err
 	}
-	return x.archiveInstaller.revert(ctx, job)
+	return x.archiveInstaller.Revert(ctx, job)
 }
 
 // stepPath returns the path of the bundle's program for a step, or "" if the bundle has none.
 func (x *execInstaller) stepPath(job *Job, step string) string {
-	return findStep(x.store.Files(&job.New), step)
+	return findStep(x.Store.Files(&job.New), step)
 }
 
 // ensureIntact makes sure that the bundle's files match the signed payload, before one of them runs as root. If they
@@ -80,7 +80,7 @@ func (x *execInstaller) ensureIntact(job *Job) error {
 		return err
 	}
 	job.Log.Warn("bundle of scripts is not as it was signed; it is unpacked again", telemetry.KeyError, err)
-	if err := x.store.Restore(&job.New, func(dir string) error { return unpack(job, dir) }); err != nil {
+	if err := x.Store.Restore(&job.New, func(dir string) error { return unpack(job, dir) }); err != nil {
 		return err
 	}
 	job.intact = true
@@ -97,19 +97,19 @@ func (x *execInstaller) run(ctx context.Context, job *Job, step string) error {
 		return nil
 	}
 	if x.host.Renew != nil {
-		dir := x.store.Path(job.New.Name, dirRenewed)
+		dir := x.Store.Path(job.New.Name, dirRenewed)
 		if err := os.RemoveAll(dir); err != nil {
 			return fmt.Errorf("cannot run step %s: %w", step, err)
 		}
 		defer os.RemoveAll(dir) //nolint:errcheck // the next step removes it
-		switch renewed, err := x.host.Renew(ctx, job.New.Name, x.store.Files(&job.New), dir); {
+		switch renewed, err := x.host.Renew(ctx, job.New.Name, x.Store.Files(&job.New), dir); {
 		case err != nil:
 			return fmt.Errorf("cannot run step %s: %w", step, err)
 		case renewed:
 			path = findStep(dir, step)
 		}
 	}
-	return runStep(ctx, x.store, x.host, job, path, &job.out)
+	return runStep(ctx, x.Store, x.host, job, path, &job.Out)
 }
 
 // scriptEnv returns the environment variables for a bundle's script. docs/operations/bundles.md lists them.
@@ -119,7 +119,7 @@ func (j *Job) scriptEnv(step, state string, labels map[string]string) []string {
 		"REDFLAG_PREVIOUS=" + j.oldVersion(), "REDFLAG_STATE_DIR=" + state,
 	}
 	name := strings.NewReplacer("-", "_", ".", "_", "+", "_", "/", "_")
-	for k, v := range j.spec().Params {
+	for k, v := range j.Spec().Params {
 		env = append(env, "REDFLAG_PARAM_"+name.Replace(k)+"="+v)
 	}
 	for k, v := range labels {

@@ -18,13 +18,15 @@ const (
 	filePayload = ".payload"
 )
 
-// fileInstaller installs a single file. It writes the new version beside the old one, and then switches a link to
-// it.
-type fileInstaller struct{ store *versions.Store }
+// FileInstaller installs a single file. It writes the new version beside the old one, and then switches a link to
+// it. Other installers use it to store their payloads.
+type FileInstaller struct{ Store *versions.Store }
 
-func (f *fileInstaller) repeatable() bool { return true }
+// Repeatable returns true, because switching a link can be repeated.
+func (f *FileInstaller) Repeatable() bool { return true }
 
-func (f *fileInstaller) stage(_ context.Context, job *Job) error {
+// Stage writes the file into the store.
+func (f *FileInstaller) Stage(_ context.Context, job *Job) error {
 	return f.writeVersion(job, job.writeFile)
 }
 
@@ -49,17 +51,17 @@ func (j *Job) linkOrCopy(path string) error {
 
 // writeVersion calls fill to write the new version into the store. A rollback reuses the stored copy instead, if that copy still
 // matches the signed payload.
-func (f *fileInstaller) writeVersion(job *Job, fill func(dir string) error) error {
+func (f *FileInstaller) writeVersion(job *Job, fill func(dir string) error) error {
 	job.New.Unproven = true
-	write := f.store.Put
+	write := f.Store.Put
 	if job.IsRollback {
-		err := f.store.Intact(&job.New)
+		err := f.Store.Intact(&job.New)
 		if err == nil {
 			job.intact = true
-			return f.store.SaveRecord(job.New)
+			return f.Store.SaveRecord(job.New)
 		}
 		job.Log.Warn("kept version is not as it was signed; it is written again", "version", job.New.Version, "reason", err.Error())
-		write = f.store.Restore
+		write = f.Store.Restore
 	}
 	if err := write(&job.New, fill); err != nil {
 		return err
@@ -70,58 +72,65 @@ func (f *fileInstaller) writeVersion(job *Job, fill func(dir string) error) erro
 
 // ensureIntact returns an error unless the new version's files match the signed payload. It skips the check if this process has
 // already written or verified the files.
-func (f *fileInstaller) ensureIntact(job *Job) error {
+func (f *FileInstaller) ensureIntact(job *Job) error {
 	if job.intact {
 		return nil
 	}
-	if err := f.store.Intact(&job.New); err != nil {
+	if err := f.Store.Intact(&job.New); err != nil {
 		return err
 	}
 	job.intact = true
 	return nil
 }
 
-func (f *fileInstaller) apply(_ context.Context, job *Job) (Restart, error) {
+// Apply switches the link to the new version.
+func (f *FileInstaller) Apply(_ context.Context, job *Job) (Restart, error) {
 	if err := f.ensureIntact(job); err != nil {
 		return RestartNone, err
 	}
-	return RestartNone, f.store.SwitchTo(job.New.Name, job.New.FolderName())
+	return RestartNone, f.Store.SwitchTo(job.New.Name, job.New.FolderName())
 }
 
-func (f *fileInstaller) verify(ctx context.Context, job *Job) error {
-	return f.checkInstalled(ctx, job)
+// Verify is CheckInstalled.
+func (f *FileInstaller) Verify(ctx context.Context, job *Job) error {
+	return f.CheckInstalled(ctx, job)
 }
-func (f *fileInstaller) commit(context.Context, *Job) error { return nil }
 
-// checkInstalled returns an error unless the job's version is the current one, and its files match the signed
+// Commit does nothing.
+func (f *FileInstaller) Commit(context.Context, *Job) error { return nil }
+
+// CheckInstalled returns an error unless the job's version is the current one, and its files match the signed
 // payload.
-func (f *fileInstaller) checkInstalled(_ context.Context, job *Job) error {
-	cur, err := f.store.Current(job.New.Name)
+func (f *FileInstaller) CheckInstalled(_ context.Context, job *Job) error {
+	cur, err := f.Store.Current(job.New.Name)
 	if err != nil {
 		return err
 	}
 	if cur == nil || cur.FolderName() != job.New.FolderName() {
 		return fmt.Errorf("version %s is not the current one", job.New.Version)
 	}
-	return f.store.Intact(&job.New)
+	return f.Store.Intact(&job.New)
 }
 
-// revert switches the link back to the directory that was current before the install. That directory is untouched,
+// Revert switches the link back to the directory that was current before the install. That directory is untouched,
 // so it still has any changes that an administrator made.
-func (f *fileInstaller) revert(_ context.Context, job *Job) error {
+func (f *FileInstaller) Revert(_ context.Context, job *Job) error {
 	if job.Old == nil {
-		return f.store.Clear(job.New.Name)
+		return f.Store.Clear(job.New.Name)
 	}
-	return f.store.SwitchTo(job.Old.Name, job.Old.FolderName())
+	return f.Store.SwitchTo(job.Old.Name, job.Old.FolderName())
 }
 
-func (f *fileInstaller) afterRevert(context.Context, *Job) error { return nil }
-func (f *fileInstaller) cleanup(context.Context, *Job) error     { return nil }
+// AfterRevert does nothing.
+func (f *FileInstaller) AfterRevert(context.Context, *Job) error { return nil }
 
-// archiveInstaller is like fileInstaller, but unpacks an archive into the version's directory.
-type archiveInstaller struct{ fileInstaller }
+// Cleanup does nothing.
+func (f *FileInstaller) Cleanup(context.Context, *Job) error { return nil }
 
-func (a *archiveInstaller) stage(_ context.Context, job *Job) error {
+// archiveInstaller is like FileInstaller, but unpacks an archive into the version's directory.
+type archiveInstaller struct{ FileInstaller }
+
+func (a *archiveInstaller) Stage(_ context.Context, job *Job) error {
 	return a.writeVersion(job, func(dir string) error { return unpack(job, dir) })
 }
 
@@ -132,7 +141,7 @@ func unpack(job *Job, dir string) error {
 	if err := durable.WriteSynced(packed, 0o600, job.Fill); err != nil {
 		return err
 	}
-	how := job.spec()
+	how := job.Spec()
 	err := durable.WriteSynced(filepath.Join(dir, versions.FileList), 0o600, func(list io.Writer) error {
 		return archive.Unpack(packed, dir, archive.Options{
 			Limits: archive.Limits{Bytes: how.UnpackedSize, Files: how.UnpackedFiles}, Preserve: how.Preserve,

@@ -3,66 +3,54 @@ package install
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"io"
-	"slices"
 	"time"
 
 	"redflag/agent/host/process"
 	"redflag/agent/host/workloads"
 	"redflag/agent/install/checks"
-	"redflag/agent/packages/transaction"
 	"redflag/api"
 	"redflag/internal/base/backoff"
 )
 
 const (
-	// gateWithin is the default time within which the health checks must pass.
-	gateWithin = time.Minute
+	// DefaultCheckWithin is the default time within which the health checks must pass.
+	DefaultCheckWithin = time.Minute
 	// gateEvery is the pause between two rounds of health checks.
 	gateEvery = time.Second
 )
 
-// verify lets the installer check the machine after an install. A patch set that has stopped services is not always rolled back
-// for that alone. In that case verify also runs the health checks, because failed health checks do cause a rollback.
-func (e *Engine) verify(ctx context.Context, how installer, job *Job) error {
+// verify lets the installer check the machine after an install.
+func (e *Engine) verify(ctx context.Context, how Installer, job *Job) error {
 	if err := e.checkUnitsKeepRunning(context.WithoutCancel(ctx), job); err != nil {
 		return e.addUnitLogs(ctx, job, err)
 	}
-	err := how.verify(context.WithoutCancel(ctx), job)
-	down, ok := errors.AsType[servicesError](err)
-	if !ok {
-		return err
-	}
-	defer job.out.add(workloads.LastLines(ctx, e.Host.Machine.System, down...)) // deferred, because the health checks overwrite the output
-	if job.Victims != nil {
-		return err
-	}
-	if slices.ContainsFunc(job.spec().Checks, down.affectsCheck) { // fail now, because a service that keeps crashing could pass a single round of checks
-		return api.Failf(api.ErrorHealth, "%w", err)
-	}
-	unhealthy := e.runHealthChecks(ctx, job)
-	if ctx.Err() != nil {
-		return transaction.ErrDetached // the agent is stopping, and repeats this stage at its next start
-	}
-	if unhealthy != nil {
-		return fmt.Errorf("%w; %w", err, unhealthy)
+	err := how.Verify(context.WithoutCancel(ctx), job)
+	if w, ok := how.(ServiceWatcher); ok && err != nil {
+		return w.JudgeFailure(ctx, job, err, func() error { return e.runHealthChecks(ctx, how, job) })
 	}
 	return err
 }
 
+// checksOf returns the health checks that a job must pass.
+func checksOf(how Installer, job *Job) []api.HealthCheck {
+	if w, ok := how.(ServiceWatcher); ok {
+		return w.HealthChecks(job)
+	}
+	return job.Spec().Checks
+}
+
 // runHealthChecks repeats the job's health checks until all of them pass in one round, and returns an error if the
 // time limit passes first.
-func (e *Engine) runHealthChecks(ctx context.Context, job *Job) error {
+func (e *Engine) runHealthChecks(ctx context.Context, how Installer, job *Job) error {
 	if err := e.awaitFirstPoll(ctx, job); err != nil {
 		return err
 	}
-	wanted := e.checksOf(job)
+	wanted := checksOf(how, job)
 	if len(wanted) == 0 {
 		return nil
 	}
-	err := retryChecks(ctx, job.checkWithin(), &job.out.Tail, func(ctx context.Context, out io.Writer) error { return checks.Run(ctx, wanted, out) })
+	err := retryChecks(ctx, job.CheckWithin(), &job.Out.Tail, func(ctx context.Context, out io.Writer) error { return checks.Run(ctx, wanted, out) })
 	return e.addUnitLogs(ctx, job, err)
 }
 
@@ -70,13 +58,14 @@ func (e *Engine) runHealthChecks(ctx context.Context, job *Job) error {
 // err unchanged.
 func (e *Engine) addUnitLogs(ctx context.Context, job *Job, err error) error {
 	if err != nil {
-		job.out.add(workloads.LastLines(ctx, e.Host.Machine.System, job.unitsToRestart()...))
+		job.Out.Add(workloads.LastLines(ctx, e.Host.Machine.System, job.unitsToRestart()...))
 	}
 	return err
 }
 
-func (j *Job) checkWithin() time.Duration {
-	return cmp.Or(time.Duration(j.spec().CheckWithin), gateWithin)
+// CheckWithin returns the time within which the health checks must pass.
+func (j *Job) CheckWithin() time.Duration {
+	return cmp.Or(time.Duration(j.Spec().CheckWithin), DefaultCheckWithin)
 }
 
 // retryChecks calls run repeatedly until run succeeds, for at most the duration within. out receives the output of the attempt
@@ -111,13 +100,13 @@ func retryChecks(ctx context.Context, within time.Duration, out *process.Tail, r
 // awaitFirstPoll waits until the agent has polled a node after the device has booted a new system image. The image must not be
 // kept without that poll: a device without a working network could never be updated again.
 func (e *Engine) awaitFirstPoll(ctx context.Context, job *Job) error {
-	if !job.spec().Kind().UsesSlots() {
+	if !job.Spec().Kind().UsesSlots() {
 		return nil
 	}
-	ctx, stop := context.WithTimeout(ctx, job.timeout())
+	ctx, stop := context.WithTimeout(ctx, job.StepTimeout())
 	defer stop()
 	if e.Host.Polled(ctx) != nil {
-		return api.Failf(api.ErrorHealth, "the new system has not reached a node within %s", job.timeout())
+		return api.Failf(api.ErrorHealth, "the new system has not reached a node within %s", job.StepTimeout())
 	}
 	return nil
 }

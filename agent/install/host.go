@@ -101,7 +101,8 @@ func (h *Host) GoesDownWithin() time.Duration {
 	return rebootWait
 }
 
-func (h *Host) mayChangePackages() error {
+// MayChangePackages returns an error if the agent must leave the machine's packages alone.
+func (h *Host) MayChangePackages() error {
 	if h.Machine != nil && h.Machine.Untouched {
 		return api.Failf(api.ErrorRefused, "an agent of the demo does not change the packages of its machine")
 	}
@@ -133,7 +134,7 @@ func (h *Host) pauseBetweenReverts() time.Duration {
 const proveWithin = 2 * time.Minute
 
 // awaitNewAgentPoll waits until this process, which should be the newly installed agent binary, has polled a node.
-// It starts the rollback if the poll does not succeed in time, or if the binary has already exited maxTries times.
+// It starts the rollback if the poll does not succeed in time, or if the binary has already exited MaxTries times.
 func (e *Engine) awaitNewAgentPoll(ctx context.Context, job *Job) error {
 	sum, err := versions.HashFile(e.Host.Executable)
 	if err != nil {
@@ -145,14 +146,14 @@ func (e *Engine) awaitNewAgentPoll(ctx context.Context, job *Job) error {
 		}
 		return e.startRollback(job, errors.New("the new binary was not started"))
 	}
-	if job.Tries >= maxTries {
+	if job.Tries >= MaxTries {
 		return e.startRollback(job, fmt.Errorf("the new binary did not poll in %d starts", job.Tries))
 	}
 	job.Tries++
 	if err := e.save(job); err != nil {
 		return err
 	}
-	within := time.Duration(job.spec().CheckWithin)
+	within := time.Duration(job.Spec().CheckWithin)
 	if within == 0 {
 		within = proveWithin
 	}

@@ -2,9 +2,7 @@
 
 package install
 
-import (
-	"os/exec"
-)
+import "os/exec"
 
 func systemBootID() (string, error) { return readBootID("/proc/sys/kernel/random/boot_id") }
 

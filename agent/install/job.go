@@ -104,6 +104,23 @@ type Progress struct {
 	Unlisted bool `json:"unlisted,omitempty"`
 }
 
+// Trial is the state of a trial boot: GRUB starts a new kernel once, and falls back to the previous one unless the
+// agent confirms it.
+type Trial struct {
+	// Previous is the release of the kernel to which GRUB is pinned. New is the release of the kernel that is being
+	// tried or rolled back.
+	Previous string `json:"previous,omitempty"`
+	New      string `json:"new,omitempty"`
+	// Started is true if the agent has run during the last trial boot. Repeats counts the trial boots after the
+	// first.
+	Started bool `json:"started,omitempty"`
+	Repeats int  `json:"repeats,omitempty"`
+	// Failed is true if the trial boot has failed, in which case the whole patch set is rolled back.
+	Failed bool `json:"failed,omitempty"`
+	// Returns is true if a rollback must first reboot into Previous, and only then removes the kernel New.
+	Returns bool `json:"returns,omitempty"`
+}
+
 // Begun reports whether the job may have changed the running version. From then on the job must be finished or rolled back, and
 // cannot simply be dropped.
 func (p *Progress) Begun() bool {
@@ -149,7 +166,7 @@ type Job struct {
 	NoReboot bool
 	// WindowOpen reports whether the machine's maintenance window is open now; nil means that it always is.
 	WindowOpen func() bool
-	// SkipsEmpty is true if a patch set that changes nothing may end early with ErrUnchanged. See api.Terms.
+	// SkipsEmpty is true if a patch set that changes nothing may end early, without becoming the current version. See api.Terms.
 	SkipsEmpty bool
 	// Confirm, if not nil, checks that a node is reachable, and returns an api.ErrorHealth if the change has cut the
 	// machine off. If patient is true, it waits for the end of a network outage. Any other error ends Run, so that
@@ -165,51 +182,58 @@ type Job struct {
 	Log   hclog.Logger
 	// Skipped is the number of repositories that the patch set has left out. Staging sets it.
 	Skipped int
+	// Out receives the output of scripts and tools.
+	Out OutputBuffer
 
-	resumed bool   // an earlier call of Run entered the current stage, for example before a crash
-	ahead   bool   // the job only downloads, and installs nothing
-	intact  bool   // this process has verified the new version's files against the signed hash
-	refusal error  // the error of the last reboot command
-	out     output // the output of scripts and tools
+	resumed bool  // an earlier call of Run entered the current stage, for example before a crash
+	ahead   bool  // the job only downloads, and installs nothing
+	intact  bool  // this process has verified the new version's files against the signed hash
+	refusal error // the error of the last reboot command
 }
 
-// output keeps the last part of what programs print, in two buffers: the embedded one can be reset, and all never
-// is.
-type output struct {
+// Resumed reports whether an earlier call of Engine.Run entered the current stage, for example before a crash.
+func (j *Job) Resumed() bool { return j.resumed }
+
+// DownloadsOnly reports whether the job is one of Engine.Prefetch, and installs nothing.
+func (j *Job) DownloadsOnly() bool { return j.ahead }
+
+// OutputBuffer keeps the last part of what programs print, in two buffers. The embedded one is appended to the next error, and
+// can be reset. All is for the command's log, and is never reset.
+type OutputBuffer struct {
 	process.Tail
-	all process.Tail
+	All process.Tail
 }
 
 // Write implements io.Writer.
-func (o *output) Write(p []byte) (int, error) {
-	if _, err := o.all.Write(p); err != nil {
+func (o *OutputBuffer) Write(p []byte) (int, error) {
+	if _, err := o.All.Write(p); err != nil {
 		return 0, err
 	}
 	return o.Tail.Write(p)
 }
 
-// add appends text, unless the output has it already.
-func (o *output) add(text string) {
+// Add appends text, unless the output has it already.
+func (o *OutputBuffer) Add(text string) {
 	if !strings.Contains(o.String(), text) {
 		_, _ = io.WriteString(o, text) // writing to a Tail never fails
 	}
 }
 
 // Output returns the end of what scripts, modules and package managers printed.
-func (j *Job) Output() string { return j.out.all.String() }
+func (j *Job) Output() string { return j.Out.All.String() }
 
 // countTry counts an attempt in the journal before the caller runs a program that may kill the agent, for example by rebooting.
-// It returns an error after maxTries attempts, to prevent an endless loop.
+// It returns an error after MaxTries attempts, to prevent an endless loop.
 func (j *Job) countTry() error {
-	if j.Tries >= maxTries {
+	if j.Tries >= MaxTries {
 		return errInterrupted
 	}
 	j.Tries++
 	return j.Save(&j.Progress)
 }
 
-// spec returns the install options of the job's payload, or empty options if it has none.
-func (j *Job) spec() *api.Install {
+// Spec returns the install options of the job's payload, or empty options if it has none.
+func (j *Job) Spec() *api.Install {
 	if j.New.Install == nil {
 		return &api.Install{}
 	}
@@ -235,72 +259,12 @@ func (e *RolledBackError) Error() string { return e.Cause.Message }
 // Class returns the class of the failure.
 func (e *RolledBackError) Class() api.ErrorClass { return e.Cause.Class }
 
-// errNoRollback means that an installer cannot restore the previous version.
-var errNoRollback = errors.New("no rollback is possible")
-
-// installer installs payloads of one type. After a crash the interrupted method is called again. The exceptions are
-// apply and commit if repeatable returns false: the engine then rolls back instead.
-type installer interface {
-	repeatable() bool
-	// stage writes the new version to disk and does not change the running one.
-	stage(ctx context.Context, job *Job) error
-	// apply makes the new version the running one.
-	apply(ctx context.Context, job *Job) (Restart, error)
-	verify(ctx context.Context, job *Job) error
-	// checkInstalled inspects the machine, and returns nil if the version job.New is properly installed.
-	checkInstalled(ctx context.Context, job *Job) error
-	commit(ctx context.Context, job *Job) error
-	// revert restores the old version, however far apply has got.
-	revert(ctx context.Context, job *Job) error
-	// afterRevert is called when a failed install has been rolled back, or its rollback has failed.
-	afterRevert(ctx context.Context, job *Job) error
-	// cleanup removes what only the install needed.
-	cleanup(ctx context.Context, job *Job) error
-}
-
-// afterHooker is an installer that records the machine's state after Job.Begin has run the administrator's hooks.
-type afterHooker interface {
-	afterHooks(ctx context.Context, job *Job) error
-}
-
-// rebooter is an installer that performs its own restarts, instead of letting the engine reboot the machine.
-type rebooter interface {
-	reboot(ctx context.Context, job *Job) error
-	revertReboot(ctx context.Context, job *Job) error
-}
-
-// postponer is an installer whose install stays valid if the machine refuses to reboot.
-type postponer interface {
-	// postpone records that a reboot is still needed, and why it has not happened.
-	postpone(job *Job, why error)
-}
-
-// revertRebooter is an installer whose rollback can need a reboot, even if the rollback has failed.
-type revertRebooter interface {
-	revertNeedsReboot(ctx context.Context, job *Job) bool
-}
-
-// rebootPreparer is an installer that configures the boot loader before the reboot of an install.
-type rebootPreparer interface {
-	prepareReboot(ctx context.Context, job *Job) error
-}
-
-// returner is an installer whose rollback can continue after its reboot.
-type returner interface {
-	// isBackOnOldKernel reports whether the rollback has rebooted into the previous kernel, and must now continue.
-	isBackOnOldKernel(job *Job) bool
-}
-
-// revertVerifier is an installer that checks the machine after the restart of a rollback.
-type revertVerifier interface {
-	verifyRevert(ctx context.Context, job *Job) error
-}
-
 // stepTimeout is the default time limit for one call of a script, tool or module.
 const stepTimeout = 10 * time.Minute
 
-func (j *Job) timeout() time.Duration {
-	if d := j.spec().StepTimeout; d > 0 {
+// StepTimeout returns the time limit for one call of a script, tool or module.
+func (j *Job) StepTimeout() time.Duration {
+	if d := j.Spec().StepTimeout; d > 0 {
 		return time.Duration(d)
 	}
 	return stepTimeout

@@ -18,19 +18,19 @@ import (
 // Mender's module protocol: MODULE STATE DIR, where DIR is the tree that module_tree.go creates. Existing modules
 // run unmodified.
 type moduleInstaller struct {
-	fileInstaller
+	FileInstaller
 	host *Host
 }
 
-func (m *moduleInstaller) repeatable() bool { return false }
+func (m *moduleInstaller) Repeatable() bool { return false }
 
 func (m *moduleInstaller) workDir(job *Job) string {
-	return m.store.Path(job.New.Name, versions.DirModule)
+	return m.Store.Path(job.New.Name, versions.DirModule)
 }
 
-func (m *moduleInstaller) stage(ctx context.Context, job *Job) error {
+func (m *moduleInstaller) Stage(ctx context.Context, job *Job) error {
 	if _, err := os.Stat(m.modulePath(job)); err != nil {
-		return api.Failf(api.ErrorUnsupported, "update module %s is not on this machine: %w", job.spec().Module, err)
+		return api.Failf(api.ErrorUnsupported, "update module %s is not on this machine: %w", job.Spec().Module, err)
 	}
 	write := job.writeFile
 	if job.New.Unpacked() {
@@ -45,7 +45,7 @@ func (m *moduleInstaller) stage(ctx context.Context, job *Job) error {
 	return m.download(ctx, job)
 }
 
-func (m *moduleInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
+func (m *moduleInstaller) Apply(ctx context.Context, job *Job) (Restart, error) {
 	if err := m.call(ctx, job, "ArtifactInstall", nil); err != nil {
 		return RestartNone, err
 	}
@@ -57,34 +57,34 @@ func (m *moduleInstaller) apply(ctx context.Context, job *Job) (Restart, error) 
 	if !ok {
 		return RestartNone, fmt.Errorf("module answers NeedsArtifactReboot with %.40q", answer)
 	}
-	_, err = m.fileInstaller.apply(ctx, job)
+	_, err = m.FileInstaller.Apply(ctx, job)
 	return restart, err
 }
 
-func (m *moduleInstaller) verify(ctx context.Context, job *Job) error {
+func (m *moduleInstaller) Verify(ctx context.Context, job *Job) error {
 	if job.Restart == RestartNone {
 		return nil
 	}
 	return m.call(ctx, job, "ArtifactVerifyReboot", nil)
 }
 
-func (m *moduleInstaller) commit(ctx context.Context, job *Job) error {
+func (m *moduleInstaller) Commit(ctx context.Context, job *Job) error {
 	return m.call(ctx, job, "ArtifactCommit", nil)
 }
 
-func (m *moduleInstaller) revert(ctx context.Context, job *Job) error {
+func (m *moduleInstaller) Revert(ctx context.Context, job *Job) error {
 	switch answer, err := m.ask(ctx, job, "SupportsRollback"); {
 	case err != nil:
 		return err
 	case answer == "" || answer == "No":
-		return fmt.Errorf("%w: the module does not support it", errNoRollback)
+		return fmt.Errorf("%w: the module does not support it", ErrNoRollback)
 	case answer != "Yes":
-		return fmt.Errorf("%w: module answers SupportsRollback with %.40q", errNoRollback, answer)
+		return fmt.Errorf("%w: module answers SupportsRollback with %.40q", ErrNoRollback, answer)
 	}
 	if err := m.call(ctx, job, "ArtifactRollback", nil); err != nil {
 		return err
 	}
-	return m.fileInstaller.revert(ctx, job)
+	return m.FileInstaller.Revert(ctx, job)
 }
 
 func (m *moduleInstaller) reboot(ctx context.Context, job *Job) error {
@@ -95,15 +95,15 @@ func (m *moduleInstaller) revertReboot(ctx context.Context, job *Job) error {
 	return m.call(ctx, job, "ArtifactRollbackReboot", nil)
 }
 
-func (m *moduleInstaller) verifyRevert(ctx context.Context, job *Job) error {
+func (m *moduleInstaller) VerifyRevert(ctx context.Context, job *Job) error {
 	return m.call(ctx, job, "ArtifactVerifyRollbackReboot", nil)
 }
 
-func (m *moduleInstaller) afterRevert(ctx context.Context, job *Job) error {
+func (m *moduleInstaller) AfterRevert(ctx context.Context, job *Job) error {
 	return m.call(ctx, job, "ArtifactFailure", nil)
 }
 
-func (m *moduleInstaller) cleanup(ctx context.Context, job *Job) error {
+func (m *moduleInstaller) Cleanup(ctx context.Context, job *Job) error {
 	tree := m.workDir(job)
 	if _, err := os.Stat(tree); err != nil {
 		return nil //nolint:nilerr // the module was never called, or cleaned up already
@@ -119,14 +119,14 @@ func (m *moduleInstaller) modulePath(job *Job) string {
 	if dir == "" {
 		dir = DefaultModulesDir
 	}
-	return filepath.Join(dir, job.spec().Module)
+	return filepath.Join(dir, job.Spec().Module)
 }
 
 // call runs the update module for one state of the protocol, such as ArtifactInstall. Its output goes to the job's
 // log.
 func (m *moduleInstaller) call(ctx context.Context, job *Job, state string, started func() func()) error {
-	job.Log.Debug("module called", "module", job.spec().Module, "state", state)
-	err := m.exec(ctx, job, state, &job.out, nil, started)
+	job.Log.Debug("module called", "module", job.Spec().Module, "state", state)
+	err := m.exec(ctx, job, state, &job.Out, nil, started)
 	if err != nil {
 		return fmt.Errorf("%s: module %w", state, err)
 	}
@@ -136,7 +136,7 @@ func (m *moduleInstaller) call(ctx context.Context, job *Job, state string, star
 // ask returns the module's answer to a query. Its standard error goes to the job's log.
 func (m *moduleInstaller) ask(ctx context.Context, job *Job, query string) (string, error) {
 	var out bytes.Buffer
-	if err := m.exec(ctx, job, query, &limited{&out, 1 << 10}, &job.out, nil); err != nil {
+	if err := m.exec(ctx, job, query, &limited{&out, 1 << 10}, &job.Out, nil); err != nil {
 		return "", fmt.Errorf("%s: module %w", query, err)
 	}
 	return strings.TrimSpace(out.String()), nil
@@ -145,7 +145,7 @@ func (m *moduleInstaller) ask(ctx context.Context, job *Job, query string) (stri
 func (m *moduleInstaller) exec(ctx context.Context, job *Job, state string, out, errOut io.Writer, started func() func()) error {
 	tree := m.workDir(job)
 	return process.Run(ctx, process.Command{
-		Argv: []string{m.modulePath(job), state, tree}, Dir: tree, Timeout: job.timeout(), Out: out, Err: errOut, Started: started,
+		Argv: []string{m.modulePath(job), state, tree}, Dir: tree, Timeout: job.StepTimeout(), Out: out, Err: errOut, Started: started,
 	})
 }
 

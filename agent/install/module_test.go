@@ -168,7 +168,7 @@ func TestModuleRebootsBackAtMostThreeTimes(t *testing.T) {
 		var back *RolledBackError
 		require.Equal(t, !stuck, errors.As(err, &back), "%v", err)
 		calls := b.calls(t)
-		want := map[string]int{"1": 2, "9": maxTries}[failures]
+		want := map[string]int{"1": 2, "9": MaxTries}[failures]
 		require.Equal(t, want, strings.Count(calls, "ArtifactRollbackReboot ArtifactVerifyRollbackReboot"), calls)
 		require.True(t, strings.HasSuffix(calls, "ArtifactFailure Cleanup"), calls)
 		require.Equal(t, "1.0", read(t, b.Path("live")))

@@ -18,7 +18,7 @@ import (
 // moduleFiles lists the payload's files for the update module, sorted by name. That is either the payload itself, or every file
 // at the root of the unpacked archive.
 func (m *moduleInstaller) moduleFiles(job *Job) ([]streams.File, error) {
-	dir := m.store.Files(&job.New)
+	dir := m.Store.Files(&job.New)
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err
@@ -55,9 +55,9 @@ func (m *moduleInstaller) createTree(job *Job) error {
 	if job.Old != nil {
 		current = artifactName(job.Old.Name, job.Old.Version) + "\n"
 	}
-	group := job.spec().Params["artifact_group"]
+	group := job.Spec().Params["artifact_group"]
 	info := map[string]any{
-		"payloads":          []any{map[string]string{"type": job.spec().Module}},
+		"payloads":          []any{map[string]string{"type": job.Spec().Module}},
 		"artifact_provides": map[string]string{"artifact_name": name, "artifact_group": group},
 		"artifact_depends":  map[string][]string{"device_type": {m.host.DeviceType}},
 	}
@@ -68,9 +68,9 @@ func (m *moduleInstaller) createTree(job *Job) error {
 		"current_device_type":    m.host.DeviceType + "\n",
 		"header/artifact_name":   name,
 		"header/artifact_group":  group,
-		"header/payload_type":    job.spec().Module,
+		"header/payload_type":    job.Spec().Module,
 		"header/header-info":     info,
-		"header/type-info":       map[string]string{"type": job.spec().Module},
+		"header/type-info":       map[string]string{"type": job.Spec().Module},
 		"header/meta-data":       job.metadata(),
 	} {
 		text, ok := content.(string)
@@ -91,7 +91,7 @@ func (m *moduleInstaller) createTree(job *Job) error {
 
 // metadata returns the content of the module's file header/meta-data.
 func (j *Job) metadata() any {
-	switch how := j.spec(); {
+	switch how := j.Spec(); {
 	case how.MetaData != "":
 		return how.MetaData
 	case how.Params != nil:

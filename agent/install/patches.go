@@ -28,22 +28,39 @@ const (
 	fileHistory = "history.json"
 )
 
-// patchInstaller installs a patch set (an approved list of OS updates). If one package fails, the others stay
+// PatchInstaller installs a patch set (an approved list of OS updates). If one package fails, the others stay
 // upgraded, because downgrading the whole system is the larger risk. After a failed health check, or on an
 // operator's command, all packages are rolled back, as far as their old versions were saved or are still in the
 // repositories.
-type patchInstaller struct {
-	fileInstaller
-	host *Host
+type PatchInstaller struct {
+	store *versions.Store
+	host  *Host
+	files *FileInstaller // stores the set's own file, and makes it the current version
 }
 
-func (e *Engine) patchInstaller() *patchInstaller {
-	return &patchInstaller{fileInstaller{e.Store}, &e.Host}
+var _ interface {
+	Installer
+	AfterHooker
+	Postponer
+	PartialReverter
+	RevertVerifier
+	KernelChanger
+	ServiceWatcher
+} = (*PatchInstaller)(nil)
+
+// RegisterPatches returns an installer that works on the engine's store and host, and makes the engine use it for patch sets.
+func RegisterPatches(e *Engine) *PatchInstaller {
+	p := &PatchInstaller{store: e.Store, host: &e.Host, files: &FileInstaller{Store: e.Store}}
+	e.Register(api.InstallPatches, p)
+	return p
 }
+
+// Repeatable returns true, because the package manager continues an install that was interrupted.
+func (p *PatchInstaller) Repeatable() bool { return true }
 
 // manager returns the package manager of the machine.
-func (p *patchInstaller) manager() (packages.Manager, error) {
-	if err := p.host.mayChangePackages(); err != nil {
+func (p *PatchInstaller) manager() (packages.Manager, error) {
+	if err := p.host.MayChangePackages(); err != nil {
 		return packages.Manager{}, err
 	}
 	if m := p.host.Machine.Manager(); m != nil {
@@ -54,7 +71,7 @@ func (p *patchInstaller) manager() (packages.Manager, error) {
 
 // patchJob reads the patch set that is stored as r, and returns the package manager's job for installing that set. back is true
 // for a rollback.
-func (p *patchInstaller) patchJob(job *Job, r versions.Record, back bool) (*patchset.Job, error) {
+func (p *PatchInstaller) patchJob(job *Job, r versions.Record, back bool) (*patchset.Job, error) {
 	file := p.store.Files(&r, r.FileName)
 	set, err := readSet(file)
 	if err != nil {
@@ -62,14 +79,14 @@ func (p *patchInstaller) patchJob(job *Job, r versions.Record, back bool) (*patc
 	}
 	return &patchset.Job{
 		Set: set, File: file, Back: back, Dir: p.store.Path(job.New.Name, dirPatches), Binary: p.host.Executable, Socket: p.host.Contents,
-		Ahead: job.ahead, Afford: job.Afford, Stop: job.Stop, ScriptTime: job.timeout(), History: p.store.Path(job.New.Name, fileHistory),
+		Ahead: job.DownloadsOnly(), Afford: job.Afford, Stop: job.Stop, ScriptTime: job.StepTimeout(), History: p.store.Path(job.New.Name, fileHistory),
 		Saved: p.store.Path(job.New.Name, dirSaved), Confined: r.Install != nil && r.Install.Confined,
 		FirstPlan: p.firstPlanPath(job.New.Name, set), Scripts: p.store.Path(job.New.Name, fileScripts),
 	}, nil
 }
 
 // managerAndJob returns the machine's package manager, and its job for the patch set that is being installed.
-func (p *patchInstaller) managerAndJob(job *Job) (packages.Manager, *patchset.Job, error) {
+func (p *PatchInstaller) managerAndJob(job *Job) (packages.Manager, *patchset.Job, error) {
 	manager, err := p.manager()
 	if err != nil {
 		return manager, nil, err
@@ -96,13 +113,13 @@ func readSet(file string) (*api.PatchSet, error) {
 	return api.ReadPatchSet(f)
 }
 
-// stage plans the install, downloads the packages, and records the versions that they will replace. It installs
+// Stage plans the install, downloads the packages, and records the versions that they will replace. It installs
 // nothing.
-func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
-	if err := p.cleanup(ctx, job); err != nil { // remove the leftovers of an install that never finished
+func (p *PatchInstaller) Stage(ctx context.Context, job *Job) error {
+	if err := p.Cleanup(ctx, job); err != nil { // remove the leftovers of an install that never finished
 		return err
 	}
-	if err := p.fileInstaller.stage(ctx, job); err != nil {
+	if err := p.files.Stage(ctx, job); err != nil {
 		return err
 	}
 	if !job.IsRollback {
@@ -124,7 +141,7 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 	repaired := false
 	work.BeforeRepair = func() error {
 		repaired = true
-		return job.begin()
+		return job.NotifyBegin()
 	}
 	if job.IsRollback && job.Victims != nil {
 		if err := p.checkRestorable(ctx, job); err != nil {
@@ -138,24 +155,24 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 	}
 	plan, err := p.planAndDownload(ctx, job, manager, work)
 	if err != nil && api.ClassOf(err) != "" {
-		job.out.Reset() // the error already has all the details
+		job.Out.Reset() // the error already has all the details
 	}
 	if err != nil {
 		return p.withCause(manager, job, err)
 	}
-	job.out.Reset()
+	job.Out.Reset()
 	changes := plan.Changes
 	job.Skipped = len(plan.Result.Sources)
 	job.Log.Info("patch set prepared", "packages", len(changes), "kept_back", len(plan.Result.Kept))
-	finishesEarlier := repaired || (job.spec().Reboot == api.RebootAlways && p.missedReboot(job))
+	finishesEarlier := repaired || (job.Spec().Reboot == api.RebootAlways && p.missedReboot(job))
 	job.Empty = !job.IsRollback && plan.Empty() && !finishesEarlier
 	if job.Empty && job.SkipsEmpty {
 		if err := p.skipEmpty(ctx, job, plan); err != nil {
 			return err
 		}
 	}
-	job.downloaded() // the remaining steps can take long, and need no link
-	if job.ahead {
+	job.NotifyDownloaded() // the remaining steps can take long, and need no link
+	if job.DownloadsOnly() {
 		return nil
 	}
 	if err := p.recordServices(ctx, job); err != nil {
@@ -170,16 +187,16 @@ func (p *patchInstaller) stage(ctx context.Context, job *Job) error {
 	return p.reportUnrestorable(ctx, job, work, plan)
 }
 
-func (p *patchInstaller) configuration(job *Job, manager packages.Manager) configuration {
+func (p *PatchInstaller) configuration(job *Job, manager packages.Manager) ConfigKeeper {
 	if m, ok := manager.Patcher.(packages.DpkgUser); ok {
-		return configuration{store: p.store, db: m.Database(), job: job}
+		return ConfigKeeper{Store: p.store, Database: m.Database(), Job: job}
 	}
-	return configuration{}
+	return ConfigKeeper{}
 }
 
-// afterHooks implements afterHooker. It records the running services and the configuration files after the
+// AfterHooks records the running services and the configuration files after the
 // administrator's hooks have run, and before any package changes.
-func (p *patchInstaller) afterHooks(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) AfterHooks(ctx context.Context, job *Job) error {
 	if err := p.recordBootState(job); err != nil {
 		return err
 	}
@@ -201,10 +218,11 @@ func (p *patchInstaller) afterHooks(ctx context.Context, job *Job) error {
 	if err != nil {
 		return err
 	}
-	return p.configuration(job, manager).save(ctx, slices.Concat(plan.Changes, plan.Unneeded), m.Fetched(work))
+	return p.configuration(job, manager).Save(ctx, slices.Concat(plan.Changes, plan.Unneeded), m.Fetched(work))
 }
 
-func (p *patchInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
+// Apply runs the package manager on the plan, and returns whether the machine must reboot.
+func (p *PatchInstaller) Apply(ctx context.Context, job *Job) (Restart, error) {
 	if err := p.pinKernel(ctx, job); err != nil {
 		return RestartNone, err
 	}
@@ -218,15 +236,15 @@ func (p *patchInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
 	if err := p.recordManualMarks(ctx, job); err != nil {
 		job.Log.Warn("marks of added packages not recorded", telemetry.KeyError, err)
 	}
-	if _, err := p.fileInstaller.apply(ctx, job); err != nil {
+	if _, err := p.files.Apply(ctx, job); err != nil {
 		return RestartNone, err
 	}
 	return p.decideReboot(ctx, job)
 }
 
-// verify checks that the package versions, the kernel and the services are as expected after the patch set. Without these checks,
+// Verify checks that the package versions, the kernel and the services are as expected after the patch set. Without these checks,
 // one of a rollout's first machines could report success although the set has broken that machine.
-func (p *patchInstaller) verify(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) Verify(ctx context.Context, job *Job) error {
 	if err := p.verifyTrial(ctx, job); err != nil {
 		return err
 	}
@@ -248,9 +266,9 @@ func (p *patchInstaller) verify(ctx context.Context, job *Job) error {
 	return p.failTrialIfServicesDown(job, p.requestRollbackIfDown(ctx, job, p.verifyServices(ctx, job)))
 }
 
-// commit makes the new kernel the default, and removes the packages that only the replaced versions needed. Those packages were
+// Commit makes the new kernel the default, and removes the packages that only the replaced versions needed. Those packages were
 // kept until now, because a rollback after a failed check would have needed them.
-func (p *patchInstaller) commit(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) Commit(ctx context.Context, job *Job) error {
 	if err := p.confirmKernel(ctx, job); err != nil {
 		return err
 	}
@@ -271,9 +289,9 @@ func (p *patchInstaller) commit(ctx context.Context, job *Job) error {
 	return p.compareWithPlan(ctx, job)
 }
 
-// checkInstalled returns nil if the patch set is fully installed, and everything that the set had broken works again. Packages
+// CheckInstalled returns nil if the patch set is fully installed, and everything that the set had broken works again. Packages
 // that the package manager has kept back count as an error, because they may be installable now.
-func (p *patchInstaller) checkInstalled(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) CheckInstalled(ctx context.Context, job *Job) error {
 	if isOldVersionsRecord(&job.New) {
 		return nil
 	}
@@ -301,9 +319,9 @@ func listNames(all []api.KeptPackage) string {
 	return text.Some(out, len(all), most)
 }
 
-// afterRevert records the state of the packages after a failed install. It also records which services and health checks the
+// AfterRevert records the state of the packages after a failed install. It also records which services and health checks the
 // install has left broken.
-func (p *patchInstaller) afterRevert(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) AfterRevert(ctx context.Context, job *Job) error {
 	err := p.compareWithPlan(ctx, job)
 	if job.Patches != nil { // the result is recorded; the error only repeats the known failure
 		err = nil
@@ -314,8 +332,10 @@ func (p *patchInstaller) afterRevert(ctx context.Context, job *Job) error {
 	return errors.Join(err, p.recordBreakage(ctx, &job.New))
 }
 
-func (p *patchInstaller) cleanup(ctx context.Context, job *Job) error {
-	err := errors.Join(os.RemoveAll(p.store.Path(job.New.Name, dirPatches)), os.RemoveAll(p.store.Path(job.New.Name, fileRestoring)), os.RemoveAll(p.transactionDir(job)))
+// Cleanup removes the package manager's files. At the end of a job it also releases GRUB, and removes the saved packages that no
+// rollback needs.
+func (p *PatchInstaller) Cleanup(ctx context.Context, job *Job) error {
+	err := errors.Join(os.RemoveAll(p.store.Path(job.New.Name, dirPatches)), os.RemoveAll(p.store.Path(job.New.Name, FileRestoring)), os.RemoveAll(p.transactionDir(job)))
 	if job.Stage == StageCleaning { // only when the job has finished, because a postponed job still needs its saved packages
 		p.reportKeptLoader(ctx, job)
 		err = errors.Join(err, p.unpinKernelAtEnd(ctx, job), p.keepEarlierSetCurrent(job), p.pruneSaved(job.New.Name))
@@ -323,6 +343,6 @@ func (p *patchInstaller) cleanup(ctx context.Context, job *Job) error {
 	return err
 }
 
-func (p *patchInstaller) transactionDir(job *Job) string {
-	return p.store.Path(job.New.Name, dirTransaction)
+func (p *PatchInstaller) transactionDir(job *Job) string {
+	return p.store.Path(job.New.Name, DirTransaction)
 }

@@ -30,7 +30,7 @@ type bootFiles struct {
 
 // recordBootFiles saves the sizes of the running kernel's files, and whether the default kernel is already damaged.
 // It is called before packages change, so that new damage can be recognised later.
-func (p *patchInstaller) recordBootFiles(job *Job) error {
+func (p *PatchInstaller) recordBootFiles(job *Job) error {
 	r, _ := p.readRebootRecord(job.New.Name) // an unreadable file is overwritten below
 	was := r.Files
 	r.Files = bootFiles{Working: p.bootedFileSizes(job)}
@@ -45,7 +45,7 @@ func (p *patchInstaller) recordBootFiles(job *Job) error {
 }
 
 // bootedFileSizes returns the sizes of the kernel and initramfs files with which the machine has booted.
-func (p *patchInstaller) bootedFileSizes(job *Job) boot.Sizes {
+func (p *PatchInstaller) bootedFileSizes(job *Job) boot.Sizes {
 	r, _ := p.readRebootRecord(job.New.Name) // if the record is missing, the files in /boot are measured
 	if now, err := p.host.BootID(); err == nil && now == r.Files.BootID {
 		return r.Files.Working
@@ -55,12 +55,12 @@ func (p *patchInstaller) bootedFileSizes(job *Job) boot.Sizes {
 
 // defaultKernel returns the kernel that GRUB boots by default. It ignores a kernel that the agent has temporarily told GRUB to
 // boot.
-func (p *patchInstaller) defaultKernel() boot.Kernel {
+func (p *PatchInstaller) defaultKernel() boot.Kernel {
 	return p.grub().Installed(cmp.Or(p.grub().Default(), p.host.Machine.NewestKernel()))
 }
 
 // checkBootable returns an error if the files of a kernel are missing or evidently damaged.
-func (p *patchInstaller) checkBootable(job *Job, k boot.Kernel) error {
+func (p *PatchInstaller) checkBootable(job *Job, k boot.Kernel) error {
 	damage := k.Damage(p.bootedFileSizes(job))
 	if damage == "" {
 		return nil
@@ -77,7 +77,7 @@ func rebootSkippedError(why error) error {
 // checkDefaultKernel returns an error if the default kernel cannot boot. If this patch set caused the damage, the
 // whole set is rolled back, so that an unplanned reboot cannot start that kernel. Older damage is an error only if
 // the job is about to reboot.
-func (p *patchInstaller) checkDefaultKernel(job *Job, reboots bool) error {
+func (p *PatchInstaller) checkDefaultKernel(job *Job, reboots bool) error {
 	next := p.defaultKernel()
 	err := p.checkBootable(job, next)
 	staysHeld := p.grub().Rejects() && !job.ForKernel
@@ -94,15 +94,15 @@ func (p *patchInstaller) checkDefaultKernel(job *Job, reboots bool) error {
 }
 
 // wasDamaged reports whether a kernel was already unbootable before the job.
-func (p *patchInstaller) wasDamaged(job *Job, k boot.Kernel) bool {
+func (p *PatchInstaller) wasDamaged(job *Job, k boot.Kernel) bool {
 	r, _ := p.readRebootRecord(job.New.Name) // if the record is missing, all damage counts as new
 	return r.Files.Damaged == k.Release
 }
 
 // rejectDamagedKernel marks the whole patch set for rollback, because the set has left the kernel k unbootable. It records that
 // kernel's packages as the cause.
-func (p *patchInstaller) rejectDamagedKernel(job *Job, k boot.Kernel, damage error) {
-	job.requireFullRollback(k)
+func (p *PatchInstaller) rejectDamagedKernel(job *Job, k boot.Kernel, damage error) {
+	requireFullRollback(job, k)
 	if job.IsRollback || job.Upgrade {
 		return
 	}
@@ -113,7 +113,7 @@ func (p *patchInstaller) rejectDamagedKernel(job *Job, k boot.Kernel, damage err
 
 // blameKernelPackages records the packages of the kernel k as failed. The nodes then block only these packages, and not the other
 // updates of the patch set.
-func (p *patchInstaller) blameKernelPackages(job *Job, k boot.Kernel, damage error) error {
+func (p *PatchInstaller) blameKernelPackages(job *Job, k boot.Kernel, damage error) error {
 	work, plan, err := p.storedPlan(job)
 	if err != nil {
 		return err
@@ -129,7 +129,7 @@ func (p *patchInstaller) blameKernelPackages(job *Job, k boot.Kernel, damage err
 
 // kernelScriptFailed reports whether an install script of one of the kernel's packages has failed. rpm installs the
 // package regardless.
-func (p *patchInstaller) kernelScriptFailed(job *Job, k boot.Kernel) bool {
+func (p *PatchInstaller) kernelScriptFailed(job *Job, k boot.Kernel) bool {
 	_, plan, err := p.storedPlan(job)
 	return err == nil && slices.ContainsFunc(packagesOf(k, plan), func(c api.PackageChange) bool {
 		fault, _ := plan.FaultOf(c.Name)
@@ -148,18 +148,18 @@ func packagesOf(k boot.Kernel, plan *patchset.Plan) []api.PackageChange {
 
 // requireFullRollback marks the whole patch set for rollback because of the kernel k. If the agent has pinned GRUB to the
 // previous kernel, GRUB keeps booting that kernel for as long as k is installed.
-func (j *Job) requireFullRollback(k boot.Kernel) {
-	j.Trial.Failed = true
-	if j.Trial.Previous != "" {
-		j.Trial.New = k.Release
+func requireFullRollback(job *Job, k boot.Kernel) {
+	job.Trial.Failed = true
+	if job.Trial.Previous != "" {
+		job.Trial.New = k.Release
 	}
 }
 
 // widenRollbackIfUnbootable checks whether a failed install has left a machine that might not boot again. If so, it
 // marks the whole patch set for rollback, instead of only the failed packages, and returns true.
-func (p *patchInstaller) widenRollbackIfUnbootable(ctx context.Context, job *Job) bool {
+func (p *PatchInstaller) widenRollbackIfUnbootable(ctx context.Context, job *Job) bool {
 	canRollBack := !job.IsRollback && !job.Upgrade && job.Old != nil
-	if !canRollBack || job.needsFullRollback() {
+	if !canRollBack || needsFullRollback(job) {
 		return false
 	}
 	next := p.defaultKernel()
@@ -169,7 +169,7 @@ func (p *patchInstaller) widenRollbackIfUnbootable(ctx context.Context, job *Job
 		p.rejectDamagedKernel(job, next, why)
 		why = rebootSkippedError(why)
 	case p.kernelScriptFailed(job, next):
-		job.requireFullRollback(next)
+		requireFullRollback(job, next)
 		why = fmt.Errorf("the kernel %s may lack a driver, and must not start at the next boot", next.Release)
 	case p.hasMixedLoaders(ctx, job):
 		job.Trial.Failed = true
@@ -177,16 +177,16 @@ func (p *patchInstaller) widenRollbackIfUnbootable(ctx context.Context, job *Job
 	default:
 		return false
 	}
-	job.Cause = &api.Failure{Class: job.Cause.Class, Message: clipCause(job.Cause.Message + "; " + why.Error())}
+	job.Cause = &api.Failure{Class: job.Cause.Class, Message: ClipCause(job.Cause.Message + "; " + why.Error())}
 	if err := job.Save(&job.Progress); err != nil { // not fatal: after a crash the agent comes to the same decision again
 		job.Log.Warn("rollback of the whole set not journalled", telemetry.KeyError, err)
 	}
 	return true
 }
 
-// checkOldKernel implements oldKernelChecker. It returns an error if the kernel into which a rollback would reboot
+// CheckOldKernel returns an error if the kernel into which a rollback would reboot
 // is damaged. The reboot is then skipped, and the running kernel stays the default.
-func (p *patchInstaller) checkOldKernel(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) CheckOldKernel(ctx context.Context, job *Job) error {
 	next := p.defaultKernel()
 	if job.Trial.Previous != "" {
 		next = p.grub().Held(job.Trial.Previous)

@@ -47,7 +47,7 @@ func (b grubBox) blamed(t *testing.T) string {
 	t.Helper()
 	var done Progress
 	require.NoError(t, json.Unmarshal([]byte(read(t, b.Path("job.json"))), &done))
-	result, err := b.e.PatchResult(t.Context(), done)
+	result, err := RegisterPatches(b.e).PatchResult(t.Context(), done)
 	require.NoError(t, err)
 	return listNames(result.Failed)
 }

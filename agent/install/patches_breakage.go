@@ -95,7 +95,7 @@ func workloadsOf(all []breakage) *workloads.Record {
 	return r
 }
 
-func (p *patchInstaller) readBreakage(artifact string) (all []breakage, err error) {
+func (p *PatchInstaller) readBreakage(artifact string) (all []breakage, err error) {
 	path := p.store.Path(artifact, fileBreakage)
 	if err := durable.ReadJSON(path, maxServices, &all); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("read what earlier patch sets have broken: %w; if the machine is healthy, delete %s", err, path)
@@ -105,7 +105,7 @@ func (p *patchInstaller) readBreakage(artifact string) (all []breakage, err erro
 
 // addBreakage records that a patch set has broken the services, containers or health checks in more. Entries that are already
 // recorded are skipped, so that the set which broke them first keeps the blame.
-func (p *patchInstaller) addBreakage(set *versions.Record, more []breakage) error {
+func (p *PatchInstaller) addBreakage(set *versions.Record, more []breakage) error {
 	all, err := p.readBreakage(set.Name)
 	if err != nil {
 		return err
@@ -123,7 +123,7 @@ func (p *patchInstaller) addBreakage(set *versions.Record, more []breakage) erro
 
 // recordBreakage records the services, containers and health checks that worked before the failed install of a patch
 // set, and do not work now.
-func (p *patchInstaller) recordBreakage(ctx context.Context, set *versions.Record) error {
+func (p *PatchInstaller) recordBreakage(ctx context.Context, set *versions.Record) error {
 	before, err := p.readServicesBefore(set)
 	if err != nil {
 		return err
@@ -145,7 +145,7 @@ func (p *patchInstaller) recordBreakage(ctx context.Context, set *versions.Recor
 
 // SoakFailed records what has broken during the soak of a patch set (the observation after its install): the given
 // services and containers, and the health checks that fail now.
-func (e *Engine) SoakFailed(ctx context.Context, set *versions.Record, broken []workloads.Workload) error {
+func (p *PatchInstaller) SoakFailed(ctx context.Context, set *versions.Record, broken []workloads.Workload) error {
 	if set == nil || set.Install.Kind() != api.InstallPatches {
 		return nil
 	}
@@ -155,7 +155,7 @@ func (e *Engine) SoakFailed(ctx context.Context, set *versions.Record, broken []
 		h.InSoak = true
 		found = append(found, h)
 	}
-	return e.patchInstaller().addBreakage(set, found)
+	return p.addBreakage(set, found)
 }
 
 func runCheck(ctx context.Context, c api.HealthCheck) error {
@@ -171,24 +171,24 @@ func failingChecks(ctx context.Context, all []api.HealthCheck) (found []breakage
 	return found
 }
 
-// checksOf returns the job's health checks, without those that another patch set has already broken.
-func (e *Engine) checksOf(job *Job) []api.HealthCheck {
-	known, _ := e.patchInstaller().readBreakage(job.New.Name) // if the record cannot be read, all checks apply
-	return slices.DeleteFunc(slices.Clone(job.spec().Checks), func(c api.HealthCheck) bool {
+// HealthChecks returns the job's health checks, without those that another patch set has already broken.
+func (p *PatchInstaller) HealthChecks(job *Job) []api.HealthCheck {
+	known, _ := p.readBreakage(job.New.Name) // if the record cannot be read, all checks apply
+	return slices.DeleteFunc(slices.Clone(job.Spec().Checks), func(c api.HealthCheck) bool {
 		return slices.ContainsFunc(known, func(h breakage) bool { return h.Check == c && h.Set != job.New.Version })
 	})
 }
 
 // stillBrokenByThisSet returns the services, containers and health checks that an earlier attempt of the job's patch set has broken and
 // that are still broken.
-func (p *patchInstaller) stillBrokenByThisSet(ctx context.Context, job *Job) ([]breakage, error) {
+func (p *PatchInstaller) stillBrokenByThisSet(ctx context.Context, job *Job) ([]breakage, error) {
 	all, err := p.reviewBreakage(ctx, job)
 	return slices.DeleteFunc(all, func(h breakage) bool { return h.Set != job.New.Version }), err
 }
 
 // reviewBreakage checks all services, containers and health checks that patch sets have broken on this machine. It forgets the
 // entries that work again or were disabled, and returns the rest.
-func (p *patchInstaller) reviewBreakage(ctx context.Context, job *Job) (left []breakage, err error) {
+func (p *PatchInstaller) reviewBreakage(ctx context.Context, job *Job) (left []breakage, err error) {
 	all, err := p.readBreakage(job.New.Name)
 	if err != nil || len(all) == 0 {
 		return nil, err
@@ -201,7 +201,7 @@ func (p *patchInstaller) reviewBreakage(ctx context.Context, job *Job) (left []b
 	for _, h := range all {
 		if h.workload() != "" {
 			h.updateSymptom(now, boot)
-		} else if err := p.reviewCheck(ctx, &h, job.spec().Checks); err != nil {
+		} else if err := p.reviewCheck(ctx, &h, job.Spec().Checks); err != nil {
 			return nil, err
 		}
 		if h.symptom != "" {
@@ -248,7 +248,7 @@ func (h *breakage) keepsRestarting(restarts int) bool {
 
 // reviewCheck runs a previously failed health check again, and sets h.symptom if it still fails. It skips a check
 // that is no longer in use, or whose service is disabled. wanted lists the checks of the current patch set.
-func (p *patchInstaller) reviewCheck(ctx context.Context, h *breakage, wanted []api.HealthCheck) error {
+func (p *PatchInstaller) reviewCheck(ctx context.Context, h *breakage, wanted []api.HealthCheck) error {
 	switch {
 	case slices.Contains(wanted, h.Check):
 		h.At = time.Now()

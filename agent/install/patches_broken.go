@@ -17,7 +17,7 @@ import (
 
 // rollBackFailedOnly handles a failure that concerns only some packages: it rolls those back, and leaves the others
 // upgraded. It normally returns a partialError that describes the resulting state.
-func (p *patchInstaller) rollBackFailedOnly(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) error {
+func (p *PatchInstaller) rollBackFailedOnly(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) error {
 	if len(job.Broken) == 0 && !stoppedHalfWay(ctx, manager, work) {
 		return errUpgradedStay
 	}
@@ -50,7 +50,7 @@ func stoppedHalfWay(ctx context.Context, manager packages.Manager, work *patchse
 
 // rollBackBroken downgrades the packages that failed to install. If further packages must be downgraded together with those, the
 // function adds them to job.Broken and saves the job in the journal.
-func (p *patchInstaller) rollBackBroken(ctx context.Context, job *Job, manager packages.Manager) error {
+func (p *PatchInstaller) rollBackBroken(ctx context.Context, job *Job, manager packages.Manager) error {
 	work, err := p.patchJob(job, *job.Old, true)
 	if err != nil {
 		return err
@@ -73,14 +73,14 @@ func (p *patchInstaller) rollBackBroken(ctx context.Context, job *Job, manager p
 	if err := job.Save(&job.Progress); err != nil {
 		return err
 	}
-	err = p.configuration(job, manager).rollBack(ctx, &job.New, plan.Changes, func() error { return p.runRollback(ctx, job, manager, work) })
+	err = p.configuration(job, manager).RollBack(ctx, &job.New, plan.Changes, func() error { return p.runRollback(ctx, job, manager, work) })
 	return errors.Join(err, whyKept(plan))
 }
 
 // findBroken lets the package manager finish its pending work, and then records the packages that are still
 // unfinished in job.Broken. Without that first step, an interrupted dpkg would leave many healthy packages looking
 // broken.
-func (p *patchInstaller) findBroken(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) error {
+func (p *PatchInstaller) findBroken(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) error {
 	if len(job.Broken) > 0 { // the broken packages were recorded before the agent restarted
 		return nil
 	}
@@ -105,7 +105,7 @@ func (p *patchInstaller) findBroken(ctx context.Context, job *Job, manager packa
 
 // describePartialRollback returns a partialError that lists which of the failed packages were rolled back, and which
 // are still half-installed. cause is the reason why some could not be rolled back, or nil.
-func (p *patchInstaller) describePartialRollback(ctx context.Context, job *Job, manager packages.Manager, cause error) error {
+func (p *PatchInstaller) describePartialRollback(ctx context.Context, job *Job, manager packages.Manager, cause error) error {
 	if err := p.finishPending(ctx, job, manager); errors.Is(err, transaction.ErrDetached) {
 		return err
 	}
@@ -157,7 +157,7 @@ func unfinishedInPlan(ctx context.Context, manager packages.Manager, work *patch
 
 // removeBrokenNewPackages uninstalls half-installed packages that have no previous version to return to, such as a new kernel.
 // cause is the error of the rollback so far, or nil. cause is returned if removing the packages is not safe.
-func (p *patchInstaller) removeBrokenNewPackages(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job, cause error) error {
+func (p *PatchInstaller) removeBrokenNewPackages(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job, cause error) error {
 	broken, waiting, err := unfinishedInPlan(ctx, manager, work)
 	left := slices.Concat(broken, waiting)
 	if err != nil || len(left) == 0 {
@@ -166,5 +166,5 @@ func (p *patchInstaller) removeBrokenNewPackages(ctx context.Context, job *Job, 
 	if slices.ContainsFunc(left, func(c api.PackageChange) bool { return c.Installed != "" }) {
 		return cause // an upgraded package is unfinished too, and may depend on the new ones
 	}
-	return p.run(ctx, job, manager.Remove(left, job.timeout()))
+	return p.run(ctx, job, manager.Remove(left, job.StepTimeout()))
 }

@@ -26,8 +26,8 @@ const (
 
 // planAndDownload plans the install and downloads the packages. If the installed packages change during the download, which can
 // take hours, the plan is out of date. The function then plans and downloads again.
-func (p *patchInstaller) planAndDownload(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) (*patchset.Plan, error) {
-	for range maxTries {
+func (p *PatchInstaller) planAndDownload(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) (*patchset.Plan, error) {
+	for range MaxTries {
 		before, err := manager.Packages(ctx)
 		if err != nil {
 			return nil, err
@@ -37,7 +37,7 @@ func (p *patchInstaller) planAndDownload(ctx context.Context, job *Job, manager 
 				return nil, err
 			}
 		}
-		plan, err := manager.Prepare(ctx, work, &job.out)
+		plan, err := manager.Prepare(ctx, work, &job.Out)
 		if err != nil {
 			return nil, err
 		}
@@ -50,7 +50,7 @@ func (p *patchInstaller) planAndDownload(ctx context.Context, job *Job, manager 
 
 // changePackages runs the package manager on the plan. After an interruption, it first plans the remaining work
 // again.
-func (p *patchInstaller) changePackages(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) changePackages(ctx context.Context, job *Job) error {
 	if err := p.planIfMissing(ctx, job); err != nil {
 		return err
 	}
@@ -62,15 +62,15 @@ func (p *patchInstaller) changePackages(ctx context.Context, job *Job) error {
 
 // replanIfResumed plans the remaining work again if the job was interrupted, for example by a power failure. The old
 // plan no longer fits the half-upgraded machine.
-func (p *patchInstaller) replanIfResumed(ctx context.Context, job *Job) error {
-	if !job.resumed {
+func (p *PatchInstaller) replanIfResumed(ctx context.Context, job *Job) error {
+	if !job.Resumed() {
 		return nil
 	}
 	return p.planRemainingWork(ctx, job)
 }
 
 // planRemainingWork plans the changes that are still to be made. It does nothing while the package manager is still running.
-func (p *patchInstaller) planRemainingWork(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) planRemainingWork(ctx context.Context, job *Job) error {
 	if transaction.Pending(p.transactionDir(job)) {
 		return nil
 	}
@@ -89,12 +89,12 @@ func (p *patchInstaller) planRemainingWork(ctx context.Context, job *Job) error 
 
 // runPackageManager carries out the plan of an install or of an operator's rollback. The package manager continues
 // if the agent restarts meanwhile.
-func (p *patchInstaller) runPackageManager(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) runPackageManager(ctx context.Context, job *Job) error {
 	manager, work, err := p.managerAndJob(job)
 	if err != nil {
 		return err
 	}
-	command, err := manager.Command(work, job.timeout())
+	command, err := manager.Command(work, job.StepTimeout())
 	if err != nil {
 		return err
 	}
@@ -109,13 +109,13 @@ func (p *patchInstaller) runPackageManager(ctx context.Context, job *Job) error 
 	if err != nil {
 		return err
 	}
-	err = p.configuration(job, manager).rollBack(ctx, job.Old, plan.Changes, run)
+	err = p.configuration(job, manager).RollBack(ctx, job.Old, plan.Changes, run)
 	return p.eraseKernels(ctx, job, err)
 }
 
 // runAndFindFailures runs the package manager's install command, and searches the output for the packages that have failed. It
 // returns an error if the command fails, or if a package's script has failed.
-func (p *patchInstaller) runAndFindFailures(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job, command transaction.Command) error {
+func (p *PatchInstaller) runAndFindFailures(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job, command transaction.Command) error {
 	whole := &process.Tail{Keep: transaction.MaxOutput}
 	failure := p.run(ctx, job, command, whole)
 	if errors.Is(failure, transaction.ErrDetached) {
@@ -133,9 +133,9 @@ func (p *patchInstaller) runAndFindFailures(ctx context.Context, job *Job, manag
 	var reasons []string
 	for _, f := range faults[:min(len(faults), mostFaults)] {
 		reasons = append(reasons, f.String())
-		fmt.Fprintln(&job.out.all, "failed:", f) // name the package here, because the end of the output may be about others
+		fmt.Fprintln(&job.Out.All, "failed:", f) // name the package here, because the end of the output may be about others
 	}
-	job.out.Reset()
+	job.Out.Reset()
 	cause := api.Failf(class, "%s", text.Some(reasons, len(faults), mostFaults))
 	if failure != nil {
 		cause = api.Failf(class, "%w (%w)", cause, failure)
@@ -145,50 +145,50 @@ func (p *patchInstaller) runAndFindFailures(ctx context.Context, job *Job, manag
 
 // nextKernelHasFailedScript reports whether the next boot would start a new kernel whose install script failed in an
 // earlier patch set. Such a kernel may lack a driver, so later sets do not reboot the machine either.
-func (p *patchInstaller) nextKernelHasFailedScript(job *Job) (bool, error) {
+func (p *PatchInstaller) nextKernelHasFailedScript(job *Job) (bool, error) {
 	next := p.defaultKernel().Release
 	if next == p.host.Machine.RunningKernel() {
 		return false, nil
 	}
 	unfinished, err := rpm.IsUnfinishedKernel(p.store.Path(job.New.Name, fileScripts), next)
 	if unfinished {
-		fmt.Fprintf(&job.out.all, "The machine does not reboot, because a script of kernel %s has failed; retry the patch set that has installed it.\n", next)
+		fmt.Fprintf(&job.Out.All, "The machine does not reboot, because a script of kernel %s has failed; retry the patch set that has installed it.\n", next)
 	}
 	return unfinished, err
 }
 
 // withCause looks in the package manager's output for the reason for err. If it finds a reason, it adds the reason to err and
 // clears the job's output. Otherwise it returns err unchanged.
-func (p *patchInstaller) withCause(manager packages.Manager, job *Job, err error) error {
+func (p *PatchInstaller) withCause(manager packages.Manager, job *Job, err error) error {
 	if err == nil || errors.Is(err, transaction.ErrDetached) {
 		return err
 	}
-	class, reason := manager.Cause(job.out.String())
+	class, reason := manager.Cause(job.Out.String())
 	if reason == "" {
 		return err
 	}
-	job.out.Reset()
+	job.Out.Reset()
 	return api.Failf(class, "%s (%w)", reason, err)
 }
 
 // run runs a command of the package manager, unless the command is empty. If the agent stops meanwhile, the result
 // is available at its next start. The output goes to the job and to each writer in copies.
-func (p *patchInstaller) run(ctx context.Context, job *Job, command transaction.Command, copies ...io.Writer) error {
+func (p *PatchInstaller) run(ctx context.Context, job *Job, command transaction.Command, copies ...io.Writer) error {
 	if len(command.Argv) == 0 {
 		return nil
 	}
 	ctx, cancel := transaction.UntilStop(ctx, job.Stop)
 	defer cancel()
-	err := transaction.Run(ctx, p.transactionDir(job), command, io.MultiWriter(append(copies, &job.out)...))
+	err := transaction.Run(ctx, p.transactionDir(job), command, io.MultiWriter(append(copies, &job.Out)...))
 	if err == nil {
-		job.out.Reset()
+		job.Out.Reset()
 	}
 	return err
 }
 
 // compareWithPlan compares the installed packages with the plan, and stores the result in job.Patches. It returns an
 // error if a package is not installed as approved.
-func (p *patchInstaller) compareWithPlan(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) compareWithPlan(ctx context.Context, job *Job) error {
 	manager, work, err := p.managerAndJob(job)
 	if err != nil || job.IsRollback {
 		return err

@@ -27,7 +27,7 @@ func skipOtherRelease(job *Job, work *patchset.Job) error {
 // skipEmpty returns ErrUnchanged for a job that changes no package, so that the job ends early. It returns nil instead if the
 // machine still needs a reboot. It also returns nil if this patch set has failed here before, because a retry must pass the
 // health checks.
-func (p *patchInstaller) skipEmpty(ctx context.Context, job *Job, plan *patchset.Plan) error {
+func (p *PatchInstaller) skipEmpty(ctx context.Context, job *Job, plan *patchset.Plan) error {
 	again := job.Old != nil && job.Old.Version == job.New.Version
 	if again && job.Old.Unproven {
 		return nil
@@ -40,7 +40,7 @@ func (p *patchInstaller) skipEmpty(ctx context.Context, job *Job, plan *patchset
 	if err != nil {
 		return err
 	}
-	job.out.Reset()
+	job.Out.Reset()
 	if len(broken) == 0 && (restart == RestartNone || job.NoReboot) {
 		job.Patches = plan.Observe(nil)
 		return fmt.Errorf("%w: the patch set changes no package on this machine", ErrUnchanged)
@@ -53,7 +53,7 @@ func (p *patchInstaller) skipEmpty(ctx context.Context, job *Job, plan *patchset
 
 // keepEarlierSetCurrent makes the earlier patch set current again if the job's set has changed no package. The earlier set can
 // then still be rolled back. That matters if the job's reboot has started faulty code that the earlier set installed.
-func (p *patchInstaller) keepEarlierSetCurrent(job *Job) error {
+func (p *PatchInstaller) keepEarlierSetCurrent(job *Job) error {
 	if job.Stays == "" {
 		return nil
 	}

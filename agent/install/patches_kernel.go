@@ -23,7 +23,7 @@ const fileKernel = "kernel.json"
 const kernelInUse = "one of its packages is needed, on hold, marked as manual or changed"
 
 // kernelBefore returns the release of the kernel that ran before a patch set, or "" if it was not recorded.
-func (p *patchInstaller) kernelBefore(before *versions.Record) (release string) {
+func (p *PatchInstaller) kernelBefore(before *versions.Record) (release string) {
 	if before == nil { // a release upgrade has no such record
 		return ""
 	}
@@ -33,22 +33,22 @@ func (p *patchInstaller) kernelBefore(before *versions.Record) (release string) 
 
 // mayRebootInRollback reports whether both the patch set and the agent's configuration allow a rollback to reboot
 // the machine.
-func (j *Job) mayRebootInRollback() bool {
-	set, _ := j.setAndOldVersions()
-	if j.NoReboot || j.KernelWaits || set.Install == nil {
+func mayRebootInRollback(job *Job) bool {
+	set, _ := setAndOldVersions(job)
+	if job.NoReboot || job.KernelWaits || set.Install == nil {
 		return false
 	}
 	return set.Install.Reboot == api.RebootIfNeeded || set.Install.Reboot == api.RebootAlways
 }
 
 // whyKernelStays returns the reason why a rollback must not remove the running kernel, or "" if the kernel may be removed.
-func (p *patchInstaller) whyKernelStays(job *Job) string {
-	_, before := job.setAndOldVersions()
+func (p *PatchInstaller) whyKernelStays(job *Job) string {
+	_, before := setAndOldVersions(job)
 	m := p.host.Machine
 	switch old := p.kernelBefore(before); {
 	case job.KernelWaits:
 		return "its reboot waits for the maintenance window"
-	case !job.mayRebootInRollback():
+	case !mayRebootInRollback(job):
 		return "the patch set or the agent allows no reboot"
 	case old == "" || old == m.RunningKernel():
 		if !m.HasOlderKernel() {
@@ -66,7 +66,7 @@ func (p *patchInstaller) whyKernelStays(job *Job) string {
 
 // removesRunningKernel reports whether a rollback step removes a package of the running kernel. It looks at the package name,
 // because the names of Debian's kernel packages contain the kernel release.
-func (p *patchInstaller) removesRunningKernel(u patchset.Undo) bool {
+func (p *PatchInstaller) removesRunningKernel(u patchset.Undo) bool {
 	release := p.host.Machine.RunningKernel()
 	return u.Version == "" && release != "" && strings.Contains(u.Name, "-"+release)
 }
@@ -74,7 +74,7 @@ func (p *patchInstaller) removesRunningKernel(u patchset.Undo) bool {
 // withoutNeededKernels returns the rollback steps in todo, minus the steps that would remove a kernel that must stay. The running
 // kernel stays if the machine cannot switch to another kernel yet. A kernel also stays if one of its packages is in foreign, the
 // list of packages that somebody else has changed.
-func (p *patchInstaller) withoutNeededKernels(job *Job, todo []patchset.Undo, foreign []api.PackageChange) []patchset.Undo {
+func (p *PatchInstaller) withoutNeededKernels(job *Job, todo []patchset.Undo, foreign []api.PackageChange) []patchset.Undo {
 	stays := map[string]bool{}
 	for _, c := range foreign {
 		stays[kernelname.VersionOf(c.Name)] = true
@@ -90,8 +90,8 @@ func (p *patchInstaller) withoutNeededKernels(job *Job, todo []patchset.Undo, fo
 // runningKernelState reports whether the job's patch set installed the running kernel (added), and whether its
 // package has been removed since (removed). It asks the package database, because the plan covers only the last
 // attempt.
-func (p *patchInstaller) runningKernelState(ctx context.Context, job *Job) (added, removed bool, err error) {
-	set, before := job.setAndOldVersions()
+func (p *PatchInstaller) runningKernelState(ctx context.Context, job *Job) (added, removed bool, err error) {
+	set, before := setAndOldVersions(job)
 	m, ok := p.host.Machine.Patcher().(packages.DpkgUser)
 	if !ok {
 		return p.runningKernelStateRPM(ctx, job)
@@ -115,8 +115,8 @@ func (p *patchInstaller) runningKernelState(ctx context.Context, job *Job) (adde
 
 // runsRolledBackKernel reports whether the machine still runs a kernel build whose package has been rolled back. That
 // happens if the patch set upgraded the kernel without changing its package name.
-func (p *patchInstaller) runsRolledBackKernel(ctx context.Context, job *Job) bool {
-	set, before := job.setAndOldVersions()
+func (p *PatchInstaller) runsRolledBackKernel(ctx context.Context, job *Job) bool {
+	set, before := setAndOldVersions(job)
 	m, ok := p.host.Machine.Patcher().(packages.DpkgUser)
 	if !ok || set == nil || before == nil {
 		return false
@@ -135,33 +135,33 @@ func (p *patchInstaller) runsRolledBackKernel(ctx context.Context, job *Job) boo
 
 // rollbackRestart returns RestartSystem if a rollback needs a reboot, because the running kernel is being or has
 // been rolled back.
-func (p *patchInstaller) rollbackRestart(ctx context.Context, job *Job) (Restart, error) {
-	if p.mustRebootToOldKernel(job) || (job.mayRebootInRollback() && p.runsRolledBackKernel(ctx, job)) {
+func (p *PatchInstaller) rollbackRestart(ctx context.Context, job *Job) (Restart, error) {
+	if p.mustRebootToOldKernel(job) || (mayRebootInRollback(job) && p.runsRolledBackKernel(ctx, job)) {
 		return RestartSystem, nil
 	}
-	if _, removed, err := p.runningKernelState(ctx, job); !removed || !job.mayRebootInRollback() {
+	if _, removed, err := p.runningKernelState(ctx, job); !removed || !mayRebootInRollback(job) {
 		return RestartNone, err
 	}
 	return RestartSystem, nil
 }
 
-// revertNeedsReboot implements revertRebooter. It reports whether the machine must reboot to finish the rollback of a patch set.
-func (p *patchInstaller) revertNeedsReboot(ctx context.Context, job *Job) bool {
-	if job.rolledBackInPart() || (job.IsRollback && job.Trial.Returns) {
+// RevertNeedsReboot reports whether the machine must reboot to finish the rollback of a patch set.
+func (p *PatchInstaller) RevertNeedsReboot(ctx context.Context, job *Job) bool {
+	if p.RolledBackInPart(job) || (job.IsRollback && job.Trial.Returns) {
 		return false
 	}
 	restart, _ := p.rollbackRestart(ctx, job) // errors are ignored here, because the rollback reads the same state and reports them
 	return restart == RestartSystem || p.offlineAfterFallback(ctx, job)
 }
 
-// verifyRevert implements revertVerifier. It returns an error if a kernel of the patch set is still running or installed.
-func (p *patchInstaller) verifyRevert(ctx context.Context, job *Job) error {
+// VerifyRevert returns an error if a kernel of the patch set is still running or installed.
+func (p *PatchInstaller) VerifyRevert(ctx context.Context, job *Job) error {
 	return p.checkKernelRolledBack(ctx, job, false)
 }
 
 // checkKernelRolledBack returns an error if a kernel of the patch set is still running or installed after a
 // rollback. If restartFollows is true, it accepts a running kernel that the coming reboot replaces.
-func (p *patchInstaller) checkKernelRolledBack(ctx context.Context, job *Job, restartFollows bool) error {
+func (p *PatchInstaller) checkKernelRolledBack(ctx context.Context, job *Job, restartFollows bool) error {
 	added, removed, err := p.runningKernelState(ctx, job)
 	switch release := p.host.Machine.RunningKernel(); {
 	case err != nil || (restartFollows && (removed || p.mustRebootToOldKernel(job))):
@@ -184,8 +184,8 @@ func (p *patchInstaller) checkKernelRolledBack(ctx context.Context, job *Job, re
 
 // checkNewKernelsRemoved returns an error if a kernel that the patch set added is still installed, because a later
 // boot could start it.
-func (p *patchInstaller) checkNewKernelsRemoved(ctx context.Context, job *Job) error {
-	set, before := job.setAndOldVersions()
+func (p *PatchInstaller) checkNewKernelsRemoved(ctx context.Context, job *Job) error {
+	set, before := setAndOldVersions(job)
 	m, ok := p.host.Machine.Patcher().(packages.DpkgUser)
 	if !ok || set == nil || before == nil {
 		return nil

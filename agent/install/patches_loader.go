@@ -29,7 +29,7 @@ func signedLoaders(undo []patchset.Undo) []patchset.Undo {
 
 // recordLoaderChange records the current boot ID if the patch set is about to change a signed boot loader. It records nothing if
 // an earlier attempt of the same set has already changed such a loader.
-func (p *patchInstaller) recordLoaderChange(job *Job) error {
+func (p *PatchInstaller) recordLoaderChange(job *Job) error {
 	if job.IsRollback || job.Old == nil {
 		return nil
 	}
@@ -60,8 +60,8 @@ func (p *patchInstaller) recordLoaderChange(job *Job) error {
 
 // mayHaveBootedLoader reports whether the machine may have booted with the boot loader that the job's patch set
 // installed. It is false only if the machine has not rebooted since that install.
-func (p *patchInstaller) mayHaveBootedLoader(job *Job) bool {
-	set, _ := job.setAndOldVersions()
+func (p *PatchInstaller) mayHaveBootedLoader(job *Job) bool {
+	set, _ := setAndOldVersions(job)
 	r, _ := p.readRebootRecord(job.New.Name) // if the record is missing, assume that the machine has rebooted
 	now, err := p.host.BootID()
 	return err != nil || r.Loader != newLoader{Set: set.Version, BootID: now}
@@ -69,8 +69,8 @@ func (p *patchInstaller) mayHaveBootedLoader(job *Job) bool {
 
 // splitRollbackSteps divides the steps that would roll back the job's patch set into steps to carry out (undo) and steps to skip (stay).
 // If the machine may have booted with a new signed boot loader, that loader stays, and so do the packages that it needs.
-func (p *patchInstaller) splitRollbackSteps(ctx context.Context, job *Job) (undo, stay []patchset.Undo, err error) {
-	set, before := job.setAndOldVersions()
+func (p *PatchInstaller) splitRollbackSteps(ctx context.Context, job *Job) (undo, stay []patchset.Undo, err error) {
+	set, before := setAndOldVersions(job)
 	undo, err = p.readUndo(job, set, before)
 	if err != nil || len(signedLoaders(undo)) == 0 || !p.mayHaveBootedLoader(job) {
 		return undo, nil, err
@@ -104,7 +104,7 @@ func (p *patchInstaller) splitRollbackSteps(ctx context.Context, job *Job) (undo
 
 // hasMixedLoaders reports whether the machine has the patch set's new shim (the first-stage boot loader) together with the old
 // GRUB. Secure Boot may refuse that combination. The result is false if the shim can no longer be rolled back.
-func (p *patchInstaller) hasMixedLoaders(ctx context.Context, job *Job) bool {
+func (p *PatchInstaller) hasMixedLoaders(ctx context.Context, job *Job) bool {
 	undo, _, _ := p.splitRollbackSteps(ctx, job) // errors are ignored here, because the rollback reports them
 	loaders := signedLoaders(undo)
 	if len(loaders) == 0 {
@@ -124,8 +124,8 @@ func (p *patchInstaller) hasMixedLoaders(ctx context.Context, job *Job) bool {
 
 // reportKeptLoader writes to the job's output which packages were not rolled back because the boot loader has to
 // stay.
-func (p *patchInstaller) reportKeptLoader(ctx context.Context, job *Job) {
-	rolledBack := job.IsRollback || job.needsFullRollback()
+func (p *PatchInstaller) reportKeptLoader(ctx context.Context, job *Job) {
+	rolledBack := job.IsRollback || needsFullRollback(job)
 	if !rolledBack || job.Old == nil {
 		return
 	}
@@ -133,12 +133,12 @@ func (p *patchInstaller) reportKeptLoader(ctx context.Context, job *Job) {
 	if err != nil {
 		job.Log.Warn("boot loader after the rollback not examined", telemetry.KeyError, err)
 	}
-	job.reportPackages("not rolled back, because "+loaderStays, kept)
+	reportPackages(job, "not rolled back, because "+loaderStays, kept)
 }
 
 // keptForLoader returns the installed packages of the patch set that a rollback skips because the boot loader has to
 // stay.
-func (p *patchInstaller) keptForLoader(ctx context.Context, job *Job) (kept []api.PackageChange, err error) {
+func (p *PatchInstaller) keptForLoader(ctx context.Context, job *Job) (kept []api.PackageChange, err error) {
 	_, stay, err := p.splitRollbackSteps(ctx, job)
 	if err != nil || len(stay) == 0 {
 		return nil, err

@@ -111,9 +111,9 @@ func TestRefusedRebootIsPending(t *testing.T) {
 	e, _, err := b.patchDay(t, "2026.1")
 	require.NoError(t, err)
 	require.Equal(t, allNew, b.packages(t))
-	require.Contains(t, e.RefusedReboot(), `Operation inhibited by "backup"`)
+	require.Contains(t, RegisterPatches(e).RefusedReboot(), `Operation inhibited by "backup"`)
 	b.set(t, "boot_id", "later")
-	require.Empty(t, e.RefusedReboot())
+	require.Empty(t, RegisterPatches(e).RefusedReboot())
 }
 
 // TestServicesAfterAReboot follows one enabled service through the seconds after a boot. Beside it, a
@@ -146,7 +146,7 @@ func TestServicesAfterAReboot(t *testing.T) {
 			for second, final := 0, false; !final; second += 2 {
 				now := map[string]system.Service{"web": tc.web(second), "by-hand": {}, "at-every-boot": {Failed: true, Enabled: true}}
 				final, err = w.evaluate(workloads.Snapshot{All: asWorkloads(now)})
-				time.Sleep(servicesPause)
+				time.Sleep(ServicesPause)
 			}
 			if tc.fails {
 				require.EqualError(t, err, "services have failed since the install: web", name)
@@ -180,9 +180,9 @@ func TestDependentPackageStaysUpgraded(t *testing.T) {
 }
 
 // stopsWeb is an installer after which web.service is down.
-type stopsWeb struct{ installer }
+type stopsWeb struct{ *PatchInstaller }
 
-func (stopsWeb) verify(context.Context, *Job) error { return servicesError{"web.service"} }
+func (stopsWeb) Verify(context.Context, *Job) error { return servicesError{"web.service"} }
 
 func TestHealthChecksJudgeAStoppedService(t *testing.T) {
 	for check, want := range map[api.HealthCheck]api.ErrorClass{
@@ -190,13 +190,18 @@ func TestHealthChecksJudgeAStoppedService(t *testing.T) {
 		{Kind: api.CheckCommand, Target: "false"}: api.ErrorHealth,
 		{Kind: api.CheckCommand, Target: "true"}:  api.ErrorInstall,
 	} {
-		job := &Job{Progress: Progress{New: recordFor(api.InstallPatches, "1", nil)}}
+		job := &Job{
+			Progress: Progress{Stage: StageVerifying, New: recordFor(api.InstallPatches, "1", nil)},
+			Log:      hclog.NewNullLogger(), Save: func(*Progress) error { return errPowerCut },
+		}
 		job.New.Install.Checks = []api.HealthCheck{check}
 		if want == api.ErrorHealth {
 			job.New.Install.CheckWithin = 1
 		}
-		err := newBox(t).engine(t).verify(t.Context(), stopsWeb{}, job)
-		require.ErrorContains(t, err, "web.service")
-		require.Equal(t, want, ClassOf(err), check)
+		e := newBox(t).engine(t)
+		e.Register(api.InstallPatches, stopsWeb{RegisterPatches(e)})
+		require.ErrorIs(t, e.Run(t.Context(), job), errPowerCut)
+		require.Contains(t, job.Cause.Message, "web.service")
+		require.Equal(t, want, job.Cause.Class, check)
 	}
 }

@@ -17,45 +17,45 @@ import (
 // PatchResult returns the report for a finished install of a patch set. The report lists the package versions that this machine
 // has shown to be good or suspect. After an error, the report marks no version as good. ctx only limits the wait for broken
 // services to recover.
-func (e *Engine) PatchResult(ctx context.Context, done Progress) (*api.PatchResult, error) {
+func (p *PatchInstaller) PatchResult(ctx context.Context, done Progress) (*api.PatchResult, error) {
 	job := &Job{Progress: done}
 	result := *cmp.Or(job.Patches, &api.PatchResult{})
 	result.Tried = new(false)
-	if job.needsFullRollback() && !job.Upgrade {
-		result.Failed = e.patchInstaller().onlyFailedPackages(job, result.Failed)
+	if needsFullRollback(job) && !job.Upgrade {
+		result.Failed = p.onlyFailedPackages(job, result.Failed)
 	}
-	if e.patchInstaller().failedWithoutChanges(job) {
+	if p.failedWithoutChanges(job) {
 		result.Failed = nil
 		result.Unchanged = true
 	}
 	steady := context.WithoutCancel(ctx)
 	var err error
-	result.Versions, err = e.patchInstaller().classifyVersions(steady, job)
+	result.Versions, err = p.classifyVersions(steady, job)
 	if err != nil || job.Cause != nil {
 		return &result, err
 	}
-	current, err := e.Store.Current(job.New.Name)
+	current, err := p.store.Current(job.New.Name)
 	if err != nil {
 		return &result, err
 	}
 	result.Skipped = current == nil || current.Version != job.New.Version
-	result.Unhealthy, err = e.patchInstaller().describeBreakage(ctx, job)
+	result.Unhealthy, err = p.describeBreakage(ctx, job)
 	hasVersions := len(result.Versions.Changed)+len(result.Versions.Had) > 0
 	if err != nil || result.Unhealthy != "" || !hasVersions {
 		return &result, err
 	}
 	if job.Empty && !job.Begun() { // a set without changes has skipped the health checks, so run them now
-		if failed := checks.Run(steady, job.spec().Checks, io.Discard); failed != nil {
+		if failed := checks.Run(steady, job.Spec().Checks, io.Discard); failed != nil {
 			result.Unhealthy = "a health check fails: " + failed.Error()
 		}
 	}
-	*result.Tried = result.Unhealthy == "" && !e.newKernelAwaitsReboot(steady, job)
+	*result.Tried = result.Unhealthy == "" && !p.newKernelAwaitsReboot(steady, job)
 	return &result, nil
 }
 
 // onlyFailedPackages returns the packages in lacking that have caused a patch set to fail. lacking lists all packages that are
 // missing after the set's full rollback, including those that had installed successfully.
-func (p *patchInstaller) onlyFailedPackages(job *Job, lacking []api.KeptPackage) []api.KeptPackage {
+func (p *PatchInstaller) onlyFailedPackages(job *Job, lacking []api.KeptPackage) []api.KeptPackage {
 	_, plan, err := p.storedPlan(job)
 	if err != nil { // without a plan, only job.Broken identifies the failed packages
 		plan = &patchset.Plan{}
@@ -67,7 +67,7 @@ func (p *patchInstaller) onlyFailedPackages(job *Job, lacking []api.KeptPackage)
 }
 
 // storedPlan returns the plan of the set that is being installed, and the package manager's job for it.
-func (p *patchInstaller) storedPlan(job *Job) (*patchset.Job, *patchset.Plan, error) {
+func (p *PatchInstaller) storedPlan(job *Job) (*patchset.Job, *patchset.Plan, error) {
 	_, work, err := p.managerAndJob(job)
 	if err != nil {
 		return nil, nil, err
@@ -78,11 +78,11 @@ func (p *patchInstaller) storedPlan(job *Job) (*patchset.Job, *patchset.Plan, er
 
 // failedWithoutChanges reports whether the package manager has failed without changing any package and without blaming any
 // package. That happens, for example, if its database was locked.
-func (p *patchInstaller) failedWithoutChanges(job *Job) bool {
+func (p *PatchInstaller) failedWithoutChanges(job *Job) bool {
 	if job.Cause == nil || job.Patches == nil {
 		return false
 	}
-	if job.Upgrade || job.needsFullRollback() || len(job.Broken) > 0 {
+	if job.Upgrade || needsFullRollback(job) || len(job.Broken) > 0 {
 		return false
 	}
 	_, plan, err := p.storedPlan(job)
@@ -95,24 +95,24 @@ func (p *patchInstaller) failedWithoutChanges(job *Job) bool {
 
 // StillBroken describes something that a patch set has broken and that the finished rollback has not repaired. It
 // returns "" if there is nothing.
-func (e *Engine) StillBroken(ctx context.Context, rollback Progress) (string, error) {
-	return e.patchInstaller().describeBreakage(ctx, &Job{Progress: rollback})
+func (p *PatchInstaller) StillBroken(ctx context.Context, rollback Progress) (string, error) {
+	return p.describeBreakage(ctx, &Job{Progress: rollback})
 }
 
 // newKernelAwaitsReboot reports whether a newer kernel is installed but not running yet, although the patch set allows a reboot.
 // Only a kernel that this patch set may have installed counts.
-func (e *Engine) newKernelAwaitsReboot(ctx context.Context, job *Job) bool {
-	policy := job.spec().Reboot
+func (p *PatchInstaller) newKernelAwaitsReboot(ctx context.Context, job *Job) bool {
+	policy := job.Spec().Reboot
 	restarts := policy == api.RebootIfNeeded || policy == api.RebootAlways
 	mayBeOwn := job.ForKernel || !job.Begun()
-	return restarts && mayBeOwn && e.Host.Machine.PendingKernel(ctx) != ""
+	return restarts && mayBeOwn && p.host.Machine.PendingKernel(ctx) != ""
 }
 
 // describeBreakage describes one service, container or health check that a patch set has broken and that is still broken. It
 // returns "" if there is none. If the job has changed the machine, the function first waits for a recovery, up to the time limit
 // of the health checks.
-func (p *patchInstaller) describeBreakage(ctx context.Context, job *Job) (string, error) {
-	deadline := time.Now().Add(job.checkWithin())
+func (p *PatchInstaller) describeBreakage(ctx context.Context, job *Job) (string, error) {
+	deadline := time.Now().Add(job.CheckWithin())
 	for {
 		left, err := p.reviewBreakage(context.WithoutCancel(ctx), job)
 		if err != nil {
@@ -122,7 +122,7 @@ func (p *patchInstaller) describeBreakage(ctx context.Context, job *Job) (string
 			return "", nil
 		}
 		mayRecover := job.Begun() && time.Now().Before(deadline) && !slices.ContainsFunc(left, func(h breakage) bool { return h.dead })
-		if !mayRecover || !backoff.Sleep(ctx, servicesPause) {
+		if !mayRecover || !backoff.Sleep(ctx, ServicesPause) {
 			return "since patch set " + left[0].Set + ", " + left[0].symptom, nil
 		}
 	}
@@ -142,7 +142,7 @@ func (a archsByVersion) has(p api.PatchPackage) bool {
 
 // classifyVersions returns which packages of the patch set this job has changed, and which the machine already had in the
 // approved version.
-func (p *patchInstaller) classifyVersions(ctx context.Context, job *Job) (*api.PatchVersions, error) {
+func (p *PatchInstaller) classifyVersions(ctx context.Context, job *Job) (*api.PatchVersions, error) {
 	manager, work, err := p.managerAndJob(job)
 	if err != nil {
 		return nil, err
@@ -175,7 +175,7 @@ func (p *patchInstaller) classifyVersions(ctx context.Context, job *Job) (*api.P
 
 // plannedVersions returns the package versions that the job planned to install. The result includes the versions from earlier
 // attempts of the same patch set, because those versions can be the reason why a retry fails.
-func (p *patchInstaller) plannedVersions(job *Job, work *patchset.Job) (archsByVersion, error) {
+func (p *PatchInstaller) plannedVersions(job *Job, work *patchset.Job) (archsByVersion, error) {
 	changed := archsByVersion{}
 	if !job.Begun() {
 		return changed, nil

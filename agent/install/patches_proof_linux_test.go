@@ -82,7 +82,7 @@ func (b *shopBox) patch(t *testing.T, version string, names ...string) (*api.Pat
 		Fill: func(w io.Writer) error { _, err := w.Write(payload); return err },
 	}
 	outcome := b.e.Run(t.Context(), job)
-	result, err := b.e.PatchResult(t.Context(), job.Progress)
+	result, err := RegisterPatches(b.e).PatchResult(t.Context(), job.Progress)
 	require.NoError(t, err)
 	require.NoError(t, b.e.Store.Prune(r.Name))
 	return result, outcome
@@ -138,7 +138,7 @@ func TestReplacedCodeRestartsOnlyOnRequest(t *testing.T) {
 			_, err = b.patch(t, "2", "solid")
 			require.ErrorIs(t, err, ErrUnchanged, "a restart that has not helped is not repeated")
 			require.Equal(t, c.reboots, b.reboots())
-			require.Empty(t, b.e.RefusedReboot())
+			require.Empty(t, RegisterPatches(b.e).RefusedReboot())
 		})
 	}
 }
@@ -237,7 +237,7 @@ func TestFailedSoakCountsUntilTheServiceRecovers(t *testing.T) {
 	set, err := b.e.Store.Current("app")
 	require.NoError(t, err)
 	b.service(t, "ActiveState=active NRestarts=4")
-	require.NoError(t, b.e.SoakFailed(t.Context(), set, b.shop(t)))
+	require.NoError(t, RegisterPatches(b.e).SoakFailed(t.Context(), set, b.shop(t)))
 	require.EqualError(t, b.e.CheckInstalled(t.Context(), *set, hclog.NewNullLogger()), "shop.service keeps restarting")
 	b.service(t, "ActiveState=active")
 	require.NoError(t, b.e.CheckInstalled(t.Context(), *set, hclog.NewNullLogger()))
@@ -259,7 +259,7 @@ func TestCurrentSetIsNotSkippedWhenItComesAgain(t *testing.T) {
 	require.NoError(t, err)
 	current, err := b.e.Store.Current("app")
 	require.NoError(t, err)
-	result, err := b.e.PatchResult(t.Context(), Progress{New: *current})
+	result, err := RegisterPatches(b.e).PatchResult(t.Context(), Progress{New: *current})
 	require.NoError(t, err)
 	require.False(t, result.Skipped)
 }
@@ -271,16 +271,16 @@ func TestRollbackSaysWhatIsStillBroken(t *testing.T) {
 	set, err := b.e.Store.Current("app")
 	require.NoError(t, err)
 	b.service(t, "WantedBy=multi-user.target ActiveState=failed")
-	require.NoError(t, b.e.SoakFailed(t.Context(), set, b.shop(t)))
+	require.NoError(t, RegisterPatches(b.e).SoakFailed(t.Context(), set, b.shop(t)))
 	before, err := b.e.Store.Previous("app")
 	require.NoError(t, err)
 	rollback := Progress{New: *before, Old: set, IsRollback: true}
-	broken, err := b.e.StillBroken(t.Context(), rollback)
+	broken, err := RegisterPatches(b.e).StillBroken(t.Context(), rollback)
 	require.NoError(t, err)
 	require.Equal(t, "since patch set 1, shop.service is down", broken)
 
 	b.service(t, "WantedBy=multi-user.target ActiveState=active")
-	broken, err = b.e.StillBroken(t.Context(), rollback)
+	broken, err = RegisterPatches(b.e).StillBroken(t.Context(), rollback)
 	require.NoError(t, err)
 	require.Empty(t, broken)
 }

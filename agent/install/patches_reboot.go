@@ -45,7 +45,7 @@ type rebootRecord struct {
 
 // readRebootRecord reads the stored record of reboots. If the machine has rebooted since it refused a reboot, the returned record
 // no longer has that refusal.
-func (p *patchInstaller) readRebootRecord(artifact string) (r rebootRecord, err error) {
+func (p *PatchInstaller) readRebootRecord(artifact string) (r rebootRecord, err error) {
 	err = durable.ReadJSON(p.store.Path(artifact, fileReboots), maxReboots, &r)
 	if errors.Is(err, fs.ErrNotExist) {
 		return r, nil
@@ -58,11 +58,11 @@ func (p *patchInstaller) readRebootRecord(artifact string) (r rebootRecord, err 
 
 // decideReboot returns whether the machine must reboot after the install. A kernel that failed to boot with an earlier patch set
 // is no reason to reboot. A retry of that same set does reboot into the kernel, because an operator has asked for the retry.
-func (p *patchInstaller) decideReboot(ctx context.Context, job *Job) (Restart, error) {
+func (p *PatchInstaller) decideReboot(ctx context.Context, job *Job) (Restart, error) {
 	if job.IsRollback {
 		return p.rollbackRestart(ctx, job)
 	}
-	policy := job.spec().Reboot
+	policy := job.Spec().Reboot
 	if policy != api.RebootIfNeeded && policy != api.RebootAlways {
 		return RestartNone, nil
 	}
@@ -89,11 +89,11 @@ func (p *patchInstaller) decideReboot(ctx context.Context, job *Job) (Restart, e
 		return RestartNone, err
 	}
 	if len(outdated) > 0 {
-		fmt.Fprintln(&job.out, "The machine needs a reboot, because services still run replaced code:", strings.Join(outdated, ", "))
+		fmt.Fprintln(&job.Out, "The machine needs a reboot, because services still run replaced code:", strings.Join(outdated, ", "))
 		return RestartSystem, nil
 	}
 	if why == nil {
-		fmt.Fprintln(&job.out, "The package manager has not said whether the machine needs a reboot; dnf needs the package dnf-utils for that.")
+		fmt.Fprintln(&job.Out, "The package manager has not said whether the machine needs a reboot; dnf needs the package dnf-utils for that.")
 	}
 	return RestartNone, nil
 }
@@ -101,7 +101,7 @@ func (p *patchInstaller) decideReboot(ctx context.Context, job *Job) (Restart, e
 // outdatedServices returns the services that still run replaced code, if the patch set asks for a reboot in that case. The agent
 // is left out, because the agent's own package restarts it. If reboots are forbidden, the result is empty, and scans report those
 // services instead.
-func (p *patchInstaller) outdatedServices(job *Job) ([]string, error) {
+func (p *PatchInstaller) outdatedServices(job *Job) ([]string, error) {
 	if job.Empty || job.NoReboot {
 		return nil, nil
 	}
@@ -115,14 +115,14 @@ func (p *patchInstaller) outdatedServices(job *Job) ([]string, error) {
 
 // recordBootState saves the state of /boot and the boot ID before a patch set changes any package. Later decisions
 // about reboots and rollbacks need them.
-func (p *patchInstaller) recordBootState(job *Job) error {
+func (p *PatchInstaller) recordBootState(job *Job) error {
 	return errors.Join(p.recordBootFiles(job), p.recordLoaderChange(job), p.recordOwedReboot(job))
 }
 
 // recordOwedReboot stores the current boot ID when a patch set with the reboot policy "always" begins, so that a
 // retry knows whether the reboot has happened.
-func (p *patchInstaller) recordOwedReboot(job *Job) error {
-	if job.Empty || job.spec().Reboot != api.RebootAlways {
+func (p *PatchInstaller) recordOwedReboot(job *Job) error {
+	if job.Empty || job.Spec().Reboot != api.RebootAlways {
 		return nil
 	}
 	r, _ := p.readRebootRecord(job.New.Name) // an unreadable file is overwritten below
@@ -132,7 +132,7 @@ func (p *patchInstaller) recordOwedReboot(job *Job) error {
 
 // missedReboot reports whether the previous attempt installed packages and then failed, and the machine has not
 // rebooted since.
-func (p *patchInstaller) missedReboot(job *Job) bool {
+func (p *PatchInstaller) missedReboot(job *Job) bool {
 	r, _ := p.readRebootRecord(job.New.Name) // errors are ignored here, because decideReboot reports them
 	boot, err := p.host.BootID()
 	failed := job.Old != nil && job.Old.Unproven
@@ -141,9 +141,9 @@ func (p *patchInstaller) missedReboot(job *Job) bool {
 
 // verifyKernel returns an error if the machine has rebooted for a new kernel, but still runs an older one. If there
 // was no reboot, it checks that the default kernel could boot.
-func (p *patchInstaller) verifyKernel(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) verifyKernel(ctx context.Context, job *Job) error {
 	if job.IsRollback {
-		return p.verifyRevert(ctx, job)
+		return p.VerifyRevert(ctx, job)
 	}
 	if job.Restart != RestartSystem && !job.Late {
 		return p.checkDefaultKernel(job, false)
@@ -164,13 +164,13 @@ func (p *patchInstaller) verifyKernel(ctx context.Context, job *Job) error {
 	return api.Failf(api.ErrorBoot, "the machine has rebooted, and did not boot the new kernel: %s; check the default of its boot loader, then retry", kernel)
 }
 
-// postpone implements postponer. It records that the machine has refused to reboot. The patch set stays installed,
+// PostponeReboot records that the machine has refused to reboot. The patch set stays installed,
 // because its packages work without the reboot.
-func (p *patchInstaller) postpone(job *Job, why error) {
-	fmt.Fprintf(&job.out.all, "the machine should reboot, and has refused: %v\n", why)
+func (p *PatchInstaller) PostponeReboot(job *Job, why error) {
+	fmt.Fprintf(&job.Out.All, "the machine should reboot, and has refused: %v\n", why)
 	r, err := p.readRebootRecord(job.New.Name)
 	if err == nil {
-		r.Refused = clipCause(why.Error())
+		r.Refused = ClipCause(why.Error())
 		r.BootID = job.BootID
 		err = durable.WriteJSON(p.store.Path(job.New.Name, fileReboots), r)
 	}
@@ -180,7 +180,7 @@ func (p *patchInstaller) postpone(job *Job, why error) {
 }
 
 // RefusedReboot returns why the machine has refused a patch set's reboot since it last booted, or "" if it has not.
-func (e *Engine) RefusedReboot() string {
-	r, _ := e.patchInstaller().readRebootRecord(api.PatchesArtifact) // an unreadable file counts as no refusal
+func (p *PatchInstaller) RefusedReboot() string {
+	r, _ := p.readRebootRecord(api.PatchesArtifact) // an unreadable file counts as no refusal
 	return r.Refused
 }

@@ -37,10 +37,10 @@ const (
 // requestRollbackIfDown makes the engine roll back the whole patch set if the set has stopped services. result is the error of the
 // service check, and the function turns it into a health failure. It does so only if the set has CheckServices and all old
 // versions can be restored.
-func (p *patchInstaller) requestRollbackIfDown(ctx context.Context, job *Job, result error) error {
+func (p *PatchInstaller) requestRollbackIfDown(ctx context.Context, job *Job, result error) error {
 	down, ok := errors.AsType[servicesError](result)
 	canRollBack := !job.Upgrade && !job.Empty && !job.IsRollback
-	if !ok || !job.spec().CheckServices || !canRollBack {
+	if !ok || !job.Spec().CheckServices || !canRollBack {
 		return result
 	}
 	before, err := p.readServicesBefore(&job.New)
@@ -69,7 +69,7 @@ func (p *patchInstaller) requestRollbackIfDown(ctx context.Context, job *Job, re
 
 // checkRestorable makes a dry run of the rollback, and returns an error if any package could not be restored. A partial rollback
 // would leave a mix of old and new versions that no other machine has tested.
-func (p *patchInstaller) checkRestorable(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) checkRestorable(ctx context.Context, job *Job) error {
 	ctx, cancel := transaction.UntilStop(ctx, job.Stop)
 	defer cancel()
 	why, err := p.whyNotRestorable(ctx, job)
@@ -84,8 +84,8 @@ func (p *patchInstaller) checkRestorable(ctx context.Context, job *Job) error {
 	return api.Failf(api.ErrorNoPrevious, "the machine has not undone the set, because it cannot restore all old versions: %s", why)
 }
 
-func (p *patchInstaller) whyNotRestorable(ctx context.Context, job *Job) (string, error) {
-	_, before := job.setAndOldVersions()
+func (p *PatchInstaller) whyNotRestorable(ctx context.Context, job *Job) (string, error) {
+	_, before := setAndOldVersions(job)
 	if before == nil {
 		return "they were not recorded", nil
 	}
@@ -117,13 +117,13 @@ func (p *patchInstaller) whyNotRestorable(ctx context.Context, job *Job) (string
 
 // StartBrokenWorkloads starts the services and containers that a patch set had stopped, after the set was rolled back. It
 // skips services that are not enabled, because a cluster manager may control them.
-func (e *Engine) StartBrokenWorkloads(ctx context.Context, victims *workloads.Record, log hclog.Logger) {
-	now, _ := victims.Look(ctx, e.Host.Machine) // after an error, all victims count as stopped and are started
+func (p *PatchInstaller) StartBrokenWorkloads(ctx context.Context, victims *workloads.Record, log hclog.Logger) {
+	now, _ := victims.Look(ctx, p.host.Machine) // after an error, all victims count as stopped and are started
 	for _, was := range inStartOrder(victims) {
 		if w := now.All[was.Name]; w.Running && w.Restarts == 0 {
 			continue
 		}
-		if err := e.restartWorkload(ctx, was); err != nil {
+		if err := p.restartWorkload(ctx, was); err != nil {
 			log.Warn("not started after the rollback", "name", was.Name, telemetry.KeyError, err)
 		}
 	}
@@ -138,14 +138,14 @@ func inStartOrder(r *workloads.Record) []workloads.Workload {
 }
 
 // restartWorkload restarts a container or an enabled service, which also resets its restart count.
-func (e *Engine) restartWorkload(ctx context.Context, w workloads.Workload) error {
+func (p *PatchInstaller) restartWorkload(ctx context.Context, w workloads.Workload) error {
 	switch {
 	case w.Engine != "":
-		argv := []string{e.Host.Machine.EngineProgram(w.Engine), "restart", "--", w.Container()}
+		argv := []string{p.host.Machine.EngineProgram(w.Engine), "restart", "--", w.Container()}
 		_, err := process.Ask(ctx, process.Question{Argv: argv, Timeout: startTime})
 		return err
 	case w.Enabled:
-		return restartUnit(ctx, w.Name, startTime)
+		return RestartUnit(ctx, w.Name, startTime)
 	}
 	return nil
 }
@@ -153,13 +153,13 @@ func (e *Engine) restartWorkload(ctx context.Context, w workloads.Workload) erro
 // DescribeRecovery waits until the services and containers that a patch set had stopped run again. It returns a sentence that
 // says whether they have recovered. Each must be running at two checks in a row, with no restart in between, because a single
 // check could pass just before the next crash.
-func (e *Engine) DescribeRecovery(ctx context.Context, victims *workloads.Record) string {
+func (p *PatchInstaller) DescribeRecovery(ctx context.Context, victims *workloads.Record) string {
 	var last workloads.Snapshot
-	for deadline := time.Now().Add(gateWithin); ; {
-		if !backoff.Sleep(ctx, servicesPause) {
+	for deadline := time.Now().Add(DefaultCheckWithin); ; {
+		if !backoff.Sleep(ctx, ServicesPause) {
 			return "whether that has helped is not known"
 		}
-		now, err := victims.Look(ctx, e.Host.Machine)
+		now, err := victims.Look(ctx, p.host.Machine)
 		if err != nil {
 			return "whether that has helped is not known: " + err.Error()
 		}
@@ -185,13 +185,12 @@ func (e *Engine) DescribeRecovery(ctx context.Context, victims *workloads.Record
 
 // KernelRollbackPending reports whether an automatic rollback has left the patch set's kernel running, only because the
 // maintenance window was closed and allowed no reboot.
-func (e *Engine) KernelRollbackPending(ctx context.Context, done Progress) bool {
+func (p *PatchInstaller) KernelRollbackPending(ctx context.Context, done Progress) bool {
 	job := &Job{Progress: done}
 	job.KernelWaits = false
-	if !done.KernelWaits || !job.mayRebootInRollback() {
+	if !done.KernelWaits || !mayRebootInRollback(job) {
 		return false
 	}
-	p := e.patchInstaller()
 	added, removed, err := p.runningKernelState(ctx, job)
 	return err == nil && ((added && !removed) || p.runsRolledBackKernel(ctx, job))
 }

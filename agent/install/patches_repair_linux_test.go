@@ -37,7 +37,7 @@ func TestContainersAfterAReboot(t *testing.T) {
 			if c.drained {
 				before.Drained = []string{workloads.ContainerName("web")}
 			}
-			w := b.engine(t).patchInstaller().newServiceWait(before)
+			w := RegisterPatches(b.engine(t)).newServiceWait(before)
 			w.within = time.Minute
 			var err error
 			for second, final := 0, false; !final; second += 2 {
@@ -46,7 +46,7 @@ func TestContainersAfterAReboot(t *testing.T) {
 					now = container(system.Service{Running: true})
 				}
 				final, err = w.evaluate(workloads.Snapshot{All: now})
-				time.Sleep(servicesPause)
+				time.Sleep(ServicesPause)
 			}
 			require.Equal(t, c.fails, err != nil, name)
 		})
@@ -58,5 +58,5 @@ func TestRepairSaysWhatIsStillDown(t *testing.T) {
 	b.service(t, "WantedBy=multi-user.target ActiveState=active")
 	victims := workloads.Take(t.Context(), b.e.Host.Machine)
 	require.NoError(t, os.Truncate(b.Path("shop"), 0)) // its unit is gone, which is no harm to later sets
-	require.Equal(t, "that has not helped: still down: shop.service", b.e.DescribeRecovery(t.Context(), victims))
+	require.Equal(t, "that has not helped: still down: shop.service", RegisterPatches(b.e).DescribeRecovery(t.Context(), victims))
 }

@@ -23,7 +23,7 @@ import (
 
 // recordOldVersions stores the package versions that the install will replace as a separate patch set, and sets job.Old to that
 // set. A retry of the current set extends the existing record, so that a rollback undoes all attempts.
-func (p *patchInstaller) recordOldVersions(job *Job, set *api.PatchSet, plan *patchset.Plan) error {
+func (p *PatchInstaller) recordOldVersions(job *Job, set *api.PatchSet, plan *patchset.Plan) error {
 	before := api.PatchSet{Frozen: set.Frozen, Indexes: set.Indexes}
 	saved := plan.Saved
 	confined := job.New.Install.Confined // the rollback gets the same restrictions as the set whose package indexes it uses
@@ -94,7 +94,7 @@ func (p *patchInstaller) recordOldVersions(job *Job, set *api.PatchSet, plan *pa
 }
 
 // savedFilesOf returns the names of the saved package files that are needed to roll back to the versions recorded in before.
-func (p *patchInstaller) savedFilesOf(before *versions.Record) (names []string) {
+func (p *PatchInstaller) savedFilesOf(before *versions.Record) (names []string) {
 	if before != nil {
 		_ = durable.ReadJSON(p.store.Files(before, fileSaved), api.MaxPatchSet, &names) // a stored record may lack this file
 	}
@@ -102,7 +102,7 @@ func (p *patchInstaller) savedFilesOf(before *versions.Record) (names []string) 
 }
 
 // pruneSaved removes the saved packages that the rollback of the current set does not need.
-func (p *patchInstaller) pruneSaved(name string) error {
+func (p *PatchInstaller) pruneSaved(name string) error {
 	before, err := p.store.Previous(name)
 	if err != nil {
 		return err
@@ -117,34 +117,39 @@ func (p *patchInstaller) pruneSaved(name string) error {
 	return err
 }
 
-// revert handles a failed patch set. After a failed health check or trial boot, it restores all previous versions.
+// Revert handles a failed patch set. After a failed health check or trial boot, it restores all previous versions.
 // After any other failure, it rolls back only the packages that are half-installed. The set then counts as current,
 // so that a retry or an operator's rollback continues from that state.
-func (p *patchInstaller) revert(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) Revert(ctx context.Context, job *Job) error {
 	err := p.restore(ctx, job)
-	if errors.Is(err, errNoRollback) && p.widenRollbackIfUnbootable(ctx, job) {
+	if errors.Is(err, ErrNoRollback) && p.widenRollbackIfUnbootable(ctx, job) {
 		err = p.restore(ctx, job)
 	}
-	if errors.Is(err, errNoRollback) && !job.IsRollback {
-		_, switched := p.fileInstaller.apply(ctx, job)
+	if errors.Is(err, ErrNoRollback) && !job.IsRollback {
+		_, switched := p.files.Apply(ctx, job)
 		return errors.Join(err, switched)
 	}
 	return err
 }
 
+// MayWidenRevert reports whether Revert would roll back only the failed packages, and has not begun with them.
+func (p *PatchInstaller) MayWidenRevert(job *Job) bool {
+	return job.Cause != nil && !needsFullRollback(job) && len(job.Broken) == 0
+}
+
 // partialError describes a machine on which a failed patch set was not, or not fully, rolled back. It wraps
-// errNoRollback.
+// ErrNoRollback.
 type partialError string
 
 func (e partialError) Error() string { return string(e) }
 
-func (e partialError) Unwrap() error { return errNoRollback }
+func (e partialError) Unwrap() error { return ErrNoRollback }
 
 const errUpgradedStay = partialError("the packages that were upgraded stay")
 
 // restore rolls back all or part of a failed patch set, depending on the failure. It returns a partialError if
 // upgraded packages remain.
-func (p *patchInstaller) restore(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) restore(ctx context.Context, job *Job) error {
 	manager, work, err := p.managerAndJob(job)
 	if err != nil {
 		return err
@@ -155,13 +160,13 @@ func (p *patchInstaller) restore(ctx context.Context, job *Job) error {
 	if job.Upgrade {
 		return p.handleFailedUpgrade(ctx, job)
 	}
-	if job.rolledBackInPart() {
+	if p.RolledBackInPart(job) {
 		return partialError("the other changes of the rollback stay")
 	}
 	if job.Old == nil {
 		return errUpgradedStay
 	}
-	if !job.needsFullRollback() {
+	if !needsFullRollback(job) {
 		return p.rollBackFailedOnly(ctx, job, manager, work)
 	}
 	if !job.IsRollback {
@@ -182,13 +187,13 @@ func (p *patchInstaller) restore(ctx context.Context, job *Job) error {
 	case err != nil:
 		return partialError("the versions before could not be restored: " + errors.Join(err, p.finishPending(ctx, job, manager)).Error())
 	}
-	return p.fileInstaller.revert(ctx, job)
+	return p.files.Revert(ctx, job)
 }
 
 // finishPending lets the package manager complete half-installed packages, if there are any.
-func (p *patchInstaller) finishPending(ctx context.Context, job *Job, manager packages.Manager) error {
+func (p *PatchInstaller) finishPending(ctx context.Context, job *Job, manager packages.Manager) error {
 	broken, waiting, err := manager.Unfinished(ctx)
-	command := manager.Finish(job.timeout())
+	command := manager.Finish(job.StepTimeout())
 	if err != nil || len(broken)+len(waiting) == 0 || len(command.Argv) == 0 {
 		return err
 	}
@@ -199,10 +204,10 @@ func (p *patchInstaller) finishPending(ctx context.Context, job *Job, manager pa
 
 // checkRestored returns an error unless the machine has all package versions, and the kernel, from before the
 // install.
-func (p *patchInstaller) checkRestored(ctx context.Context, job *Job, manager packages.Manager) error {
+func (p *PatchInstaller) checkRestored(ctx context.Context, job *Job, manager packages.Manager) error {
 	missing, err := p.missingOldVersions(ctx, job, manager)
 	if err == nil {
-		err = p.checkKernelRolledBack(ctx, job, job.mayRebootInRollback())
+		err = p.checkKernelRolledBack(ctx, job, mayRebootInRollback(job))
 	}
 	if len(missing) > 0 {
 		return errors.Join(fmt.Errorf("%s; the other packages were rolled back", patchset.Names(missing)), err)
@@ -211,7 +216,7 @@ func (p *patchInstaller) checkRestored(ctx context.Context, job *Job, manager pa
 }
 
 // missingOldVersions returns the package versions from before the install that a rollback has not restored.
-func (p *patchInstaller) missingOldVersions(ctx context.Context, job *Job, manager packages.Manager) (missing []api.PackageChange, err error) {
+func (p *PatchInstaller) missingOldVersions(ctx context.Context, job *Job, manager packages.Manager) (missing []api.PackageChange, err error) {
 	if m, ok := manager.Patcher.(packages.DpkgUser); ok {
 		return p.missingOldVersionsDpkg(ctx, job, m.Database())
 	}
@@ -219,7 +224,7 @@ func (p *patchInstaller) missingOldVersions(ctx context.Context, job *Job, manag
 }
 
 // rollBackAll reinstalls the previous version of every package that the patch set has changed.
-func (p *patchInstaller) rollBackAll(ctx context.Context, job *Job, manager packages.Manager) error {
+func (p *PatchInstaller) rollBackAll(ctx context.Context, job *Job, manager packages.Manager) error {
 	work, err := p.patchJob(job, *job.Old, true)
 	if err != nil || len(work.Set.Packages) == 0 { // the set has replaced nothing on this machine
 		return err
@@ -233,7 +238,7 @@ func (p *patchInstaller) rollBackAll(ctx context.Context, job *Job, manager pack
 	if err != nil {
 		return err
 	}
-	return p.configuration(job, manager).rollBack(ctx, &job.New, plan.Changes, func() error {
+	return p.configuration(job, manager).RollBack(ctx, &job.New, plan.Changes, func() error {
 		switch {
 		case len(plan.Changes) > 0:
 			return p.runRollback(ctx, job, manager, work)
@@ -250,7 +255,7 @@ func (p *patchInstaller) rollBackAll(ctx context.Context, job *Job, manager pack
 }
 
 // planRollback plans an automatic rollback and downloads its packages.
-func (p *patchInstaller) planRollback(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) (*patchset.Plan, error) {
+func (p *PatchInstaller) planRollback(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) (*patchset.Plan, error) {
 	if transaction.Pending(p.transactionDir(job)) { // the package manager is still running from before the agent restarted
 		return work.Plan()
 	}
@@ -275,9 +280,9 @@ func whyKept(plan *patchset.Plan) error {
 }
 
 // runRollback runs the package manager on the plan that planRollback has made.
-func (p *patchInstaller) runRollback(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) error {
+func (p *PatchInstaller) runRollback(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) error {
 	out := &process.Tail{}
-	command, err := manager.Command(work, job.timeout())
+	command, err := manager.Command(work, job.StepTimeout())
 	if err != nil {
 		return err
 	}

@@ -32,8 +32,8 @@ type rpmRollback struct {
 
 // remainingRollbackRPM returns the changes of the job's patch set that are still to be rolled back with dnf or
 // zypper. On a machine with dpkg it returns nothing.
-func (p *patchInstaller) remainingRollbackRPM(ctx context.Context, job *Job) (r rpmRollback, err error) {
-	set, before := job.setAndOldVersions()
+func (p *PatchInstaller) remainingRollbackRPM(ctx context.Context, job *Job) (r rpmRollback, err error) {
+	set, before := setAndOldVersions(job)
 	if _, ok := p.host.Machine.Patcher().(packages.DpkgUser); ok || set == nil || before == nil {
 		return r, nil
 	}
@@ -70,7 +70,7 @@ func (p *patchInstaller) remainingRollbackRPM(ctx context.Context, job *Job) (r 
 
 // fillRollbackJobRPM sets the packages of work to the downgrades that are still needed with dnf or zypper. Kernels
 // are left to eraseKernels.
-func (p *patchInstaller) fillRollbackJobRPM(ctx context.Context, job *Job, work *patchset.Job) error {
+func (p *PatchInstaller) fillRollbackJobRPM(ctx context.Context, job *Job, work *patchset.Job) error {
 	r, err := p.remainingRollbackRPM(ctx, job)
 	work.Set.Packages = nil
 	for _, c := range r.Downgrades {
@@ -82,7 +82,7 @@ func (p *patchInstaller) fillRollbackJobRPM(ctx context.Context, job *Job, work 
 // eraseKernels removes the kernels that the patch set has added with dnf or zypper. downgraded is the error of the preceding
 // downgrades, and is passed on as the result. If rpm refuses the removal, the refusal is only written to the job's output,
 // because a later check finds the remaining kernel.
-func (p *patchInstaller) eraseKernels(ctx context.Context, job *Job, downgraded error) error {
+func (p *PatchInstaller) eraseKernels(ctx context.Context, job *Job, downgraded error) error {
 	if errors.Is(downgraded, transaction.ErrDetached) {
 		return downgraded
 	}
@@ -100,29 +100,29 @@ func (p *patchInstaller) eraseKernels(ctx context.Context, job *Job, downgraded 
 		return errors.Join(downgraded, err)
 	}
 	var out process.Tail
-	err = transaction.Run(stopped, dir, rpm.Erase(r.Kernels, job.timeout()), &out)
+	err = transaction.Run(stopped, dir, rpm.Erase(r.Kernels, job.StepTimeout()), &out)
 	if errors.Is(err, transaction.ErrDetached) {
 		return err
 	}
 	if err != nil {
-		fmt.Fprintf(&job.out.all, "remove the kernel: %v: %s\n", err, strings.TrimSpace(out.String()))
+		fmt.Fprintf(&job.Out.All, "remove the kernel: %v: %s\n", err, strings.TrimSpace(out.String()))
 	}
 	return downgraded
 }
 
 // runningKernelStateRPM reports whether the patch set installed the running kernel with dnf or zypper (added), and
 // whether its package has been removed since (removed).
-func (p *patchInstaller) runningKernelStateRPM(ctx context.Context, job *Job) (added, removed bool, err error) {
+func (p *PatchInstaller) runningKernelStateRPM(ctx context.Context, job *Job) (added, removed bool, err error) {
 	r, err := p.remainingRollbackRPM(ctx, job)
 	return r.runsNew, r.runsNew && !r.hasNew, err
 }
 
 // missingOldVersionsRPM returns the changes that a rollback with dnf or zypper has not undone, and writes the
 // packages that stay to the job's output.
-func (p *patchInstaller) missingOldVersionsRPM(ctx context.Context, job *Job) (missing []api.PackageChange, err error) {
+func (p *PatchInstaller) missingOldVersionsRPM(ctx context.Context, job *Job) (missing []api.PackageChange, err error) {
 	r, err := p.remainingRollbackRPM(ctx, job)
 	missing = slices.Concat(r.Downgrades, r.Kernels)
-	job.reportPackages("removed by the patch set, and not installed again", r.Removed)
-	job.reportNotRolledBack(r.Foreign, r.Added, missing)
+	reportPackages(job, "removed by the patch set, and not installed again", r.Removed)
+	reportNotRolledBack(job, r.Foreign, r.Added, missing)
 	return missing, err
 }

@@ -28,11 +28,8 @@ const (
 )
 
 const (
-	// servicesPause is the time between two checks of the services. A service must pass two in a row, which exposes
-	// one that crashes soon after each start.
-	servicesPause = 2 * time.Second
 	// stoppedWait is how long the agent waits for a stopped service that shows no sign of starting again.
-	stoppedWait = 2 * servicesPause
+	stoppedWait = 2 * ServicesPause
 	// containersWait is how long a container may keep crashing after a reboot. Docker starts all containers at once,
 	// so one may only be waiting for its database, and Docker doubles the pause after each crash.
 	containersWait = 5 * time.Minute
@@ -55,7 +52,7 @@ type running struct {
 // recordServices records which services and containers run, and which health checks pass, before the install. A service or
 // container that an earlier attempt of the same patch set has broken is recorded as running, so that the retry must fix it. If
 // another set has broken it, this install is not expected to fix it.
-func (p *patchInstaller) recordServices(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) recordServices(ctx context.Context, job *Job) error {
 	broken, err := p.reviewBreakage(ctx, job)
 	if err != nil && !job.IsRollback { // a rollback must go ahead even if the record cannot be read
 		return err
@@ -65,7 +62,7 @@ func (p *patchInstaller) recordServices(ctx context.Context, job *Job) error {
 		return err
 	}
 	if now.EngineErr != nil {
-		fmt.Fprintf(&job.out.all, "containers are not checked after this install, because %v\n", now.EngineErr)
+		fmt.Fprintf(&job.Out.All, "containers are not checked after this install, because %v\n", now.EngineErr)
 	}
 	before := running{Record: *now.Record()}
 	before.BootID, _ = p.host.BootID() // errors are ignored, because without a boot ID the machine is never rebooted
@@ -83,7 +80,7 @@ func (p *patchInstaller) recordServices(ctx context.Context, job *Job) error {
 			before.Demand(w)
 		}
 	}
-	for _, c := range job.spec().Checks {
+	for _, c := range job.Spec().Checks {
 		if runCheck(ctx, c) == nil {
 			before.Checks = append(before.Checks, c)
 		}
@@ -97,7 +94,7 @@ func (p *patchInstaller) recordServices(ctx context.Context, job *Job) error {
 
 // recordStoppedByHooks records which services and containers the administrator's hooks have stopped, so that the install is
 // not blamed for them.
-func (p *patchInstaller) recordStoppedByHooks(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) recordStoppedByHooks(ctx context.Context, job *Job) error {
 	before, err := p.readServicesBefore(&job.New)
 	if err != nil || len(before.Daemons) == 0 {
 		return err
@@ -119,7 +116,7 @@ func (p *patchInstaller) recordStoppedByHooks(ctx context.Context, job *Job) err
 
 // readServicesBefore returns the services and containers that were recorded before the install of a set. Missing
 // files give an empty record.
-func (p *patchInstaller) readServicesBefore(set *versions.Record) (*running, error) {
+func (p *PatchInstaller) readServicesBefore(set *versions.Record) (*running, error) {
 	before := &running{}
 	if err := durable.ReadJSON(p.store.Files(set, fileRunning), maxServices, before); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -134,12 +131,12 @@ func (p *patchInstaller) readServicesBefore(set *versions.Record) (*running, err
 }
 
 // WorkloadsBefore returns the services and containers that ran before a patch set was installed. It returns nil for
-// any other kind of install, and if p is nil.
-func (e *Engine) WorkloadsBefore(p *Progress) *workloads.Record {
-	if p == nil || p.Stage == StageNew || p.New.Install.Kind() != api.InstallPatches {
+// any other kind of install, and if progress is nil.
+func (p *PatchInstaller) WorkloadsBefore(progress *Progress) *workloads.Record {
+	if progress == nil || progress.Stage == StageNew || progress.New.Install.Kind() != api.InstallPatches {
 		return nil
 	}
-	before, err := e.patchInstaller().readServicesBefore(&p.New)
+	before, err := p.readServicesBefore(&progress.New)
 	if err != nil { // verifyServices reports this error
 		return nil
 	}
@@ -148,7 +145,7 @@ func (e *Engine) WorkloadsBefore(p *Progress) *workloads.Record {
 
 // verifyServices returns an error if a service or container that ran before the install does not run now, or if a new service has
 // failed. It waits for services that are still starting, for example after a reboot.
-func (p *patchInstaller) verifyServices(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) verifyServices(ctx context.Context, job *Job) error {
 	before, err := p.readServicesBefore(&job.New)
 	if err != nil {
 		return err
@@ -156,8 +153,8 @@ func (p *patchInstaller) verifyServices(ctx context.Context, job *Job) error {
 	ctx, cancel := transaction.UntilStop(ctx, job.Stop)
 	defer cancel()
 	w := p.newServiceWait(before)
-	w.within = job.checkWithin()
-	for deadline := time.Now().Add(job.timeout()); ; backoff.Sleep(ctx, servicesPause) {
+	w.within = job.CheckWithin()
+	for deadline := time.Now().Add(job.StepTimeout()); ; backoff.Sleep(ctx, ServicesPause) {
 		now, err := before.Look(ctx, p.host.Machine)
 		final := false
 		if err == nil {
@@ -170,6 +167,30 @@ func (p *patchInstaller) verifyServices(ctx context.Context, job *Job) error {
 			return err
 		}
 	}
+}
+
+// JudgeFailure returns the error with which an install fails after Verify has returned err. A patch set that has stopped services
+// is not always rolled back for that alone. In that case the health checks run too, because their failure does cause a rollback.
+func (p *PatchInstaller) JudgeFailure(ctx context.Context, job *Job, err error, runHealthChecks func() error) error {
+	down, ok := errors.AsType[servicesError](err)
+	if !ok {
+		return err
+	}
+	defer job.Out.Add(workloads.LastLines(ctx, p.host.Machine.System, down...)) // deferred, because the health checks overwrite the output
+	if job.Victims != nil {
+		return err
+	}
+	if slices.ContainsFunc(job.Spec().Checks, down.affectsCheck) { // fail now, because a service that keeps crashing could pass a single round of checks
+		return api.Failf(api.ErrorHealth, "%w", err)
+	}
+	unhealthy := runHealthChecks()
+	if ctx.Err() != nil {
+		return transaction.ErrDetached // the agent is stopping, and repeats this stage at its next start
+	}
+	if unhealthy != nil {
+		return fmt.Errorf("%w; %w", err, unhealthy)
+	}
+	return err
 }
 
 // serviceWait holds the state between repeated checks of the services and containers after an install.
@@ -185,7 +206,7 @@ type serviceWait struct {
 
 // newServiceWait returns the state for repeated checks of the services. before is the record from before the install. The
 // function modifies that record, so that services and containers which hooks have stopped do not count as broken.
-func (p *patchInstaller) newServiceWait(before *running) *serviceWait {
+func (p *PatchInstaller) newServiceWait(before *running) *serviceWait {
 	boot, _ := p.host.BootID()
 	w := &serviceWait{before: before, rebooted: before.BootID != "" && boot != before.BootID, since: time.Now()}
 	for _, name := range before.Drained {

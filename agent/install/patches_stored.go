@@ -15,7 +15,7 @@ import (
 
 // deriveUndo reconstructs the rollback steps for a patch set that an agent up to 1.0.0 has installed. Those agents did not write
 // fileUndo. The function combines their record of the replaced versions with the plan of the last install attempt.
-func (p *patchInstaller) deriveUndo(job *Job, set, before *versions.Record) (undo []patchset.Undo, err error) {
+func (p *PatchInstaller) deriveUndo(job *Job, set, before *versions.Record) (undo []patchset.Undo, err error) {
 	back, err := p.patchJob(job, *before, true)
 	if err != nil {
 		return nil, err
@@ -46,7 +46,7 @@ func (p *patchInstaller) deriveUndo(job *Job, set, before *versions.Record) (und
 
 // deriveBreakage creates the record of broken services if an agent up to 1.0.0 installed the last patch set and that install
 // failed. Those agents kept no such record. The function compares the services that ran before that set with those that run now.
-func (p *patchInstaller) deriveBreakage(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) deriveBreakage(ctx context.Context, job *Job) error {
 	_, err := os.Stat(p.store.Path(job.New.Name, fileBreakage))
 	failed := job.Old != nil && job.Old.Unproven
 	if failed && errors.Is(err, fs.ErrNotExist) {
@@ -57,7 +57,7 @@ func (p *patchInstaller) deriveBreakage(ctx context.Context, job *Job) error {
 
 // planIfMissing makes a plan if an older agent began this install without storing one. That happens when a patch set
 // upgrades the agent's own package.
-func (p *patchInstaller) planIfMissing(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) planIfMissing(ctx context.Context, job *Job) error {
 	manager, work, err := p.managerAndJob(job)
 	if err != nil {
 		return err
@@ -68,6 +68,6 @@ func (p *patchInstaller) planIfMissing(ctx context.Context, job *Job) error {
 	if err := transaction.Wait(ctx, p.transactionDir(job)); err != nil {
 		return err
 	}
-	_, err = manager.Prepare(ctx, work, &job.out)
+	_, err = manager.Prepare(ctx, work, &job.Out)
 	return err
 }

@@ -92,7 +92,7 @@ func TestMachineRunsASetIfItHasOneOfItsPackages(t *testing.T) {
 		require.NoError(t, b.install(t, r, set))
 		current, err := b.engine(t).Store.Current("app")
 		require.NoError(t, err)
-		result, err := b.engine(t).PatchResult(t.Context(), Progress{New: *current})
+		result, err := RegisterPatches(b.engine(t)).PatchResult(t.Context(), Progress{New: *current})
 		require.NoError(t, err)
 		require.Equal(t, want, *result.Tried, name)
 	}

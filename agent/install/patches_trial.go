@@ -22,37 +22,17 @@ const (
 	fallbackPoll = time.Minute
 )
 
-// errRebootAgain means that the trial boot must be repeated, so the job returns to its reboot stage.
-var errRebootAgain = errors.New("the trial boot is repeated")
-
-// Trial is the state of a trial boot: GRUB starts a new kernel once, and falls back to the previous one unless the
-// agent confirms it.
-type Trial struct {
-	// Previous is the release of the kernel to which GRUB is pinned. New is the release of the kernel that is being
-	// tried or rolled back.
-	Previous string `json:"previous,omitempty"`
-	New      string `json:"new,omitempty"`
-	// Started is true if the agent has run during the last trial boot. Repeats counts the trial boots after the
-	// first.
-	Started bool `json:"started,omitempty"`
-	Repeats int  `json:"repeats,omitempty"`
-	// Failed is true if the trial boot has failed, in which case the whole patch set is rolled back.
-	Failed bool `json:"failed,omitempty"`
-	// Returns is true if a rollback must first reboot into Previous, and only then removes the kernel New.
-	Returns bool `json:"returns,omitempty"`
-}
-
-func (p *patchInstaller) grub() boot.GRUB { return boot.Of(p.host.Machine.System) }
+func (p *PatchInstaller) grub() boot.GRUB { return boot.Of(p.host.Machine.System) }
 
 // mayChangeBootLoader reports whether the agent may reconfigure the boot loader. It is false if reboots are only simulated, as in
 // tests, because the agent would then change the real machine's boot loader.
-func (p *patchInstaller) mayChangeBootLoader() bool {
+func (p *PatchInstaller) mayChangeBootLoader() bool {
 	return p.host.BootIDFile == "" || p.host.Machine.Root != ""
 }
 
 // pinKernel tells GRUB to keep booting the running kernel, before packages are installed. A new kernel thus becomes the default
 // only after it has passed a trial boot. In a rollback, the function selects the previous kernel instead.
-func (p *patchInstaller) pinKernel(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) pinKernel(ctx context.Context, job *Job) error {
 	if job.Trial.Returns {
 		return p.pinOldKernel(ctx, job)
 	}
@@ -60,12 +40,12 @@ func (p *patchInstaller) pinKernel(ctx context.Context, job *Job) error {
 	if job.IsRollback || job.Trial.Previous != "" {
 		return nil
 	}
-	if !job.mayRebootInRollback() || !p.mayChangeBootLoader() || !p.grub().CanHold(running) {
+	if !mayRebootInRollback(job) || !p.mayChangeBootLoader() || !p.grub().CanHold(running) {
 		return nil
 	}
 	if err := p.grub().Hold(ctx, running); err != nil { // not fatal: on some machines /boot is writable only while apt runs
 		job.Log.Warn("a new kernel gets no trial boot", telemetry.KeyError, err)
-		fmt.Fprintf(&job.out.all, "a new kernel gets no trial boot: %v\n", err)
+		fmt.Fprintf(&job.Out.All, "a new kernel gets no trial boot: %v\n", err)
 		p.unpinKernel(ctx, job)
 		return nil
 	}
@@ -75,7 +55,7 @@ func (p *patchInstaller) pinKernel(ctx context.Context, job *Job) error {
 
 // pinOldKernel tells GRUB to boot the previous kernel, for an operator's rollback. If that fails, the function plans the rollback
 // again, so that the new kernel is removed before the reboot instead of afterwards.
-func (p *patchInstaller) pinOldKernel(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) pinOldKernel(ctx context.Context, job *Job) error {
 	err := p.grub().Hold(ctx, job.Trial.Previous)
 	if err == nil {
 		return nil
@@ -86,11 +66,11 @@ func (p *patchInstaller) pinOldKernel(ctx context.Context, job *Job) error {
 	return p.planRemainingWork(ctx, job)
 }
 
-// prepareReboot implements rebootPreparer. It checks the new kernel, and tells GRUB to try that kernel once at the next boot. The
+// PrepareReboot checks the new kernel, and tells GRUB to try that kernel once at the next boot. The
 // trial also happens if somebody else reboots the machine.
-func (p *patchInstaller) prepareReboot(ctx context.Context, job *Job) (err error) {
+func (p *PatchInstaller) PrepareReboot(ctx context.Context, job *Job) (err error) {
 	if job.IsRollback {
-		return p.checkOldKernel(ctx, job)
+		return p.CheckOldKernel(ctx, job)
 	}
 	if waited := job.BootID != ""; waited { // while the reboot waited, something else may have installed a kernel
 		if err := p.pinKernel(ctx, job); err != nil {
@@ -103,9 +83,9 @@ func (p *patchInstaller) prepareReboot(ctx context.Context, job *Job) (err error
 	if job.Trial.Previous == "" || (p.grub().Rejects() && !job.ForKernel) {
 		return nil
 	}
-	job.Trial.New, err = p.grub().Try(ctx, bootTime+job.timeout())
+	job.Trial.New, err = p.grub().Try(ctx, bootTime+job.StepTimeout())
 	if err != nil {
-		return job.failTrial("the trial boot could not be set up: " + err.Error())
+		return failTrial(job, "the trial boot could not be set up: "+err.Error())
 	}
 	if job.Trial.New == "" {
 		job.Trial = Trial{}
@@ -116,7 +96,7 @@ func (p *patchInstaller) prepareReboot(ctx context.Context, job *Job) (err error
 
 // unpinKernel lets GRUB boot its own default kernel again. An error is only logged, because it must not fail a good
 // patch set, and unpinKernelAtEnd tries again at the end of the job.
-func (p *patchInstaller) unpinKernel(ctx context.Context, job *Job) {
+func (p *PatchInstaller) unpinKernel(ctx context.Context, job *Job) {
 	if err := p.grub().Release(ctx); err != nil {
 		job.Log.Warn("boot configuration not restored", telemetry.KeyError, err)
 	}
@@ -124,13 +104,21 @@ func (p *patchInstaller) unpinKernel(ctx context.Context, job *Job) {
 
 // runsNewKernel reports whether the machine runs the patch set's new kernel. It does not matter whether the trial boot or a
 // person has selected that kernel.
-func (p *patchInstaller) runsNewKernel(job *Job) bool {
-	return !job.IsRollback && job.Trial.New != job.Trial.Previous && job.Trial.New == p.host.Machine.RunningKernel()
+func (p *PatchInstaller) runsNewKernel(job *Job) bool {
+	return !job.IsRollback && p.RunsTrialKernel(job)
 }
+
+// RunsTrialKernel reports whether the machine runs the kernel that the job tries, or rolls back.
+func (p *PatchInstaller) RunsTrialKernel(job *Job) bool {
+	return job.Trial.New != job.Trial.Previous && job.Trial.New == p.host.Machine.RunningKernel()
+}
+
+// TrialHasStarted reports whether the agent has run during the last trial boot.
+func (p *PatchInstaller) TrialHasStarted(job *Job) bool { return job.Trial.Started }
 
 // failTrialIfServicesDown marks the trial boot as failed if err says that services are down while the new kernel
 // runs. Otherwise that kernel would become the default.
-func (p *patchInstaller) failTrialIfServicesDown(job *Job, err error) error {
+func (p *PatchInstaller) failTrialIfServicesDown(job *Job, err error) error {
 	if _, down := errors.AsType[servicesError](err); !down || !p.runsNewKernel(job) {
 		return err
 	}
@@ -139,7 +127,7 @@ func (p *patchInstaller) failTrialIfServicesDown(job *Job, err error) error {
 }
 
 // verifyTrial returns an error if the machine has fallen back to its previous kernel.
-func (p *patchInstaller) verifyTrial(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) verifyTrial(ctx context.Context, job *Job) error {
 	if job.IsRollback || job.Trial.New == "" {
 		return nil
 	}
@@ -147,18 +135,18 @@ func (p *patchInstaller) verifyTrial(ctx context.Context, job *Job) error {
 	interrupted := fellBack && job.Trial.Started // the trial kernel did start, so the machine was probably just switched off before the checks ended
 	missed := p.grub().Due() && job.Restart == RestartSystem && job.Trial.New != p.host.Machine.RunningKernel()
 	switch {
-	case (interrupted || missed) && job.Trial.Repeats < maxTries-1:
+	case (interrupted || missed) && job.Trial.Repeats < MaxTries-1:
 		job.Trial.Started = false
 		job.Trial.Repeats++
 		job.Restart = RestartSystem
-		return errRebootAgain
+		return ErrRebootAgain
 	case job.Trial.Repeats > 0 && job.Restart != RestartSystem:
-		return job.failTrial("the trial boot of the kernel " + job.Trial.New + " was interrupted, and the machine has not rebooted for another")
+		return failTrial(job, "the trial boot of the kernel "+job.Trial.New+" was interrupted, and the machine has not rebooted for another")
 	case missed:
-		return job.failTrial("GRUB has not tried the kernel " + job.Trial.New + ", probably because it cannot write to its disk; " +
+		return failTrial(job, "GRUB has not tried the kernel "+job.Trial.New+", probably because it cannot write to its disk; "+
 			"to do without a trial, approve with --reboot never")
 	case fellBack:
-		return job.failTrial(fmt.Sprintf("the kernel %s has failed its trial boot (a panic, no root file system, a hang or a power cut), "+
+		return failTrial(job, fmt.Sprintf("the kernel %s has failed its trial boot (a panic, no root file system, a hang or a power cut), "+
 			"and the machine has returned to %s", job.Trial.New, p.host.Machine.RunningKernel()))
 	}
 	if err := p.grub().StopTimer(ctx); err != nil {
@@ -168,16 +156,16 @@ func (p *patchInstaller) verifyTrial(ctx context.Context, job *Job) error {
 	return job.Save(&job.Progress)
 }
 
-func (j *Job) failTrial(why string) error {
-	j.Trial.Failed = true
-	j.Restart = RestartNone
+func failTrial(job *Job, why string) error {
+	job.Trial.Failed = true
+	job.Restart = RestartNone
 	return api.Failf(api.ErrorBoot, "%s", why)
 }
 
 // confirmKernel makes the new kernel the default, by removing the agent's instruction to GRUB to boot the previous kernel. It
 // first checks again that the new kernel runs, because after a power failure the health checks may have passed on the previous
 // kernel.
-func (p *patchInstaller) confirmKernel(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) confirmKernel(ctx context.Context, job *Job) error {
 	if job.IsRollback || job.Trial.Previous == "" {
 		return nil
 	}
@@ -190,7 +178,7 @@ func (p *patchInstaller) confirmKernel(ctx context.Context, job *Job) error {
 }
 
 // forgetRejection removes the running kernel from the list of rolled-back kernels, because that kernel has now proved to work.
-func (p *patchInstaller) forgetRejection(job *Job) {
+func (p *PatchInstaller) forgetRejection(job *Job) {
 	running := p.host.Machine.RunningKernel()
 	r, err := p.readRebootRecord(job.New.Name)
 	if err != nil || !slices.Contains(r.Rejected, running) {
@@ -204,21 +192,21 @@ func (p *patchInstaller) forgetRejection(job *Job) {
 
 // needsFullRollback reports whether the job's failure requires a rollback of all packages of the patch set. That is so after a
 // failed trial boot or health check. In a release upgrade, only the kernel is rolled back.
-func (j *Job) needsFullRollback() bool {
-	return j.Trial.Failed || (j.Cause != nil && j.Cause.Class == api.ErrorHealth)
+func needsFullRollback(job *Job) bool {
+	return job.Trial.Failed || (job.Cause != nil && job.Cause.Class == api.ErrorHealth)
 }
 
 // planKernelRollback decides whether a rollback must reboot into the previous kernel before removing the running kernel. It
 // records the decision in job.Trial.
-func (p *patchInstaller) planKernelRollback(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) planKernelRollback(ctx context.Context, job *Job) error {
 	added, removed, err := p.runningKernelState(ctx, job)
 	if err != nil {
 		return err
 	}
-	_, before := job.setAndOldVersions()
+	_, before := setAndOldVersions(job)
 	old := p.kernelBefore(before)
 	runsAddedKernel := added && !removed
-	mayReboot := job.mayRebootInRollback() && p.mayChangeBootLoader()
+	mayReboot := mayRebootInRollback(job) && p.mayChangeBootLoader()
 	canPin := runsAddedKernel && mayReboot && p.grub().CanHold(old)
 	if canPin && p.checkBootable(job, p.grub().Held(old)) == nil {
 		job.Trial.Previous = old
@@ -233,7 +221,7 @@ func (p *patchInstaller) planKernelRollback(ctx context.Context, job *Job) error
 
 // beginKernelRollback cancels a pending trial boot after a failed install, and pins GRUB to the previous kernel if
 // the rollback must reboot into it.
-func (p *patchInstaller) beginKernelRollback(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) beginKernelRollback(ctx context.Context, job *Job) error {
 	if job.Trial.Previous != "" {
 		if err := p.grub().Cancel(ctx); err != nil {
 			job.Log.Warn("trial boot not cancelled", telemetry.KeyError, err)
@@ -254,23 +242,32 @@ func (p *patchInstaller) beginKernelRollback(ctx context.Context, job *Job) erro
 		}
 	}
 	if job.Trial.Returns && !was.Returns {
-		job.Cause = &api.Failure{Class: job.Cause.Class, Message: clipCause("with the kernel " + job.Trial.New + ": " + job.Cause.Message)}
+		job.Cause = &api.Failure{Class: job.Cause.Class, Message: ClipCause("with the kernel " + job.Trial.New + ": " + job.Cause.Message)}
 	}
 	return job.Save(&job.Progress)
 }
 
-// isBackOnOldKernel implements returner. It reports whether a rollback has rebooted into the previous kernel.
-func (p *patchInstaller) isBackOnOldKernel(job *Job) bool {
+// ContinueRevert reports whether a rollback has rebooted into the previous kernel, and must now remove the new one.
+func (p *PatchInstaller) ContinueRevert(job *Job) bool {
+	if !p.isBackOnOldKernel(job) {
+		return false
+	}
+	job.Trial.Returns = false
+	return true
+}
+
+// isBackOnOldKernel reports whether a rollback has rebooted into the previous kernel.
+func (p *PatchInstaller) isBackOnOldKernel(job *Job) bool {
 	return job.Trial.Returns && job.Trial.Previous == p.host.Machine.RunningKernel()
 }
 
 // mustRebootToOldKernel reports whether a rollback still has to reboot into the previous kernel.
-func (p *patchInstaller) mustRebootToOldKernel(job *Job) bool {
+func (p *PatchInstaller) mustRebootToOldKernel(job *Job) bool {
 	return job.Trial.Returns && !p.isBackOnOldKernel(job)
 }
 
 // finishKernelRollback removes the new kernel once an operator's rollback has rebooted into the previous one.
-func (p *patchInstaller) finishKernelRollback(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) finishKernelRollback(ctx context.Context, job *Job) error {
 	if !p.isBackOnOldKernel(job) {
 		return nil
 	}
@@ -282,7 +279,7 @@ func (p *patchInstaller) finishKernelRollback(ctx context.Context, job *Job) err
 
 // offlineAfterFallback reports whether the machine cannot reach a node although it has fallen back to its previous kernel. The
 // patch set's other packages were still installed during that boot, so they may be the cause. Another reboot may then help.
-func (p *patchInstaller) offlineAfterFallback(ctx context.Context, job *Job) bool {
+func (p *PatchInstaller) offlineAfterFallback(ctx context.Context, job *Job) bool {
 	if !job.Trial.Failed || !p.grub().FellBack() {
 		return false
 	}
@@ -293,13 +290,13 @@ func (p *patchInstaller) offlineAfterFallback(ctx context.Context, job *Job) boo
 
 // unpinKernelAtEnd lets GRUB boot its own default kernel again at the end of a job, even if an earlier job has pinned GRUB to a
 // kernel. After a rollback, GRUB stays pinned if its default is the rolled-back kernel.
-func (p *patchInstaller) unpinKernelAtEnd(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) unpinKernelAtEnd(ctx context.Context, job *Job) error {
 	switch {
-	case !p.mayChangeBootLoader() || job.keepsKernelPinned():
+	case !p.mayChangeBootLoader() || keepsKernelPinned(job):
 		return nil
 	case job.IsRollback:
 		return p.rejectKernel(ctx, job)
-	case job.needsFullRollback() && job.Trial.Previous != "":
+	case needsFullRollback(job) && job.Trial.Previous != "":
 		err := p.grub().RestoreInitramfs()
 		return errors.Join(err, p.rejectKernel(ctx, job))
 	default:
@@ -309,7 +306,7 @@ func (p *patchInstaller) unpinKernelAtEnd(ctx context.Context, job *Job) error {
 
 // rejectKernel records that the new kernel was rolled back. It also lets GRUB boot its own default kernel again, unless that
 // default is a rolled-back kernel.
-func (p *patchInstaller) rejectKernel(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) rejectKernel(ctx context.Context, job *Job) error {
 	if job.Trial.New == "" {
 		return p.grub().Release(ctx)
 	}
@@ -321,7 +318,7 @@ func (p *patchInstaller) rejectKernel(ctx context.Context, job *Job) error {
 	r.Rejected = slices.DeleteFunc(slices.Compact(r.Rejected), func(release string) bool {
 		return release == job.Trial.Previous || !p.host.Machine.HasKernel(release)
 	})
-	set, _ := job.setAndOldVersions()
+	set, _ := setAndOldVersions(job)
 	r.RejectedBy = set.Version
 	return durable.WriteJSON(p.store.Path(job.New.Name, fileReboots), r)
 }

@@ -252,11 +252,11 @@ func TestTrialWithAnotherBootThanPlanned(t *testing.T) {
 }
 
 func TestTrialFailsWithAStoppedService(t *testing.T) {
-	p := &patchInstaller{host: &newGrubBox(t, "works").e.Host}
+	p := &PatchInstaller{host: &newGrubBox(t, "works").e.Host}
 	for trial, want := range map[Trial]bool{{Previous: "5.10.0-1-amd64", New: oldKernel}: true, {Previous: oldKernel, New: oldKernel}: false, {}: false} {
 		job := &Job{Progress: Progress{Trial: trial}}
 		require.ErrorAs(t, p.failTrialIfServicesDown(job, servicesError{"docker.service"}), new(servicesError))
-		require.Equal(t, want, job.needsFullRollback())
+		require.Equal(t, want, needsFullRollback(job))
 	}
 }
 

@@ -21,7 +21,7 @@ import (
 const fileUndo = "undo.json"
 
 // readUndo returns the package changes that lead from the patch set back to the versions in before.
-func (p *patchInstaller) readUndo(job *Job, set, before *versions.Record) (undo []patchset.Undo, err error) {
+func (p *PatchInstaller) readUndo(job *Job, set, before *versions.Record) (undo []patchset.Undo, err error) {
 	err = durable.ReadJSON(p.store.Files(before, fileUndo), 2*api.MaxPatchSet, &undo)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -40,7 +40,7 @@ type marker interface {
 // recordManualMarks records which of the added packages the install itself has marked as manually installed. apt sets that mark
 // on the successor of a transitional package. Without the record, a rollback would assume that an administrator wants these
 // packages, and would keep them.
-func (p *patchInstaller) recordManualMarks(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) recordManualMarks(ctx context.Context, job *Job) error {
 	manager, work, err := p.managerAndJob(job)
 	m, ok := manager.Patcher.(marker)
 	if err != nil {
@@ -90,7 +90,7 @@ func mergeUndo(first, second []patchset.Undo) []patchset.Undo {
 // remainingRollback compares dpkg's database with the versions before the patch set. todo lists the changes that a rollback still
 // has to make. foreign lists the packages that somebody else has changed or locked with apt-mark hold since, with their current
 // versions.
-func (p *patchInstaller) remainingRollback(ctx context.Context, job *Job, db dpkg.Database) (todo []patchset.Undo, foreign []api.PackageChange, err error) {
+func (p *PatchInstaller) remainingRollback(ctx context.Context, job *Job, db dpkg.Database) (todo []patchset.Undo, foreign []api.PackageChange, err error) {
 	undo, _, err := p.splitRollbackSteps(ctx, job)
 	if err != nil {
 		return nil, nil, err
@@ -122,11 +122,11 @@ func (p *patchInstaller) remainingRollback(ctx context.Context, job *Job, db dpk
 
 // setAndOldVersions returns the record of the patch set, and the record of the package versions from before that set. For an
 // install, these are job.New and job.Old. For an operator's rollback, they are job.Old and job.New.
-func (j *Job) setAndOldVersions() (set, before *versions.Record) {
-	if j.IsRollback {
-		return j.Old, &j.New
+func setAndOldVersions(job *Job) (set, before *versions.Record) {
+	if job.IsRollback {
+		return job.Old, &job.New
 	}
-	return &j.New, j.Old
+	return &job.New, job.Old
 }
 
 // isOldVersionsRecord reports whether r is the record of the versions before a patch set, rather than a patch set itself.
@@ -137,8 +137,8 @@ func isOldVersionsRecord(r *versions.Record) bool {
 
 // fillRollbackJob sets the packages of work to the changes that roll back the job's patch set. It leaves out
 // packages that somebody else has changed since.
-func (p *patchInstaller) fillRollbackJob(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) (err error) {
-	if set, _ := job.setAndOldVersions(); isOldVersionsRecord(set) {
+func (p *PatchInstaller) fillRollbackJob(ctx context.Context, job *Job, manager packages.Manager, work *patchset.Job) (err error) {
+	if set, _ := setAndOldVersions(job); isOldVersionsRecord(set) {
 		return api.Failf(api.ErrorNoPrevious, "the machine has rolled back its last patch set already")
 	}
 	m, ok := manager.Patcher.(packages.DpkgUser)
@@ -164,7 +164,7 @@ func (p *patchInstaller) fillRollbackJob(ctx context.Context, job *Job, manager 
 
 // reportUnrestorable writes to the job's output why an operator's rollback cannot restore some packages. It returns an error if
 // the rollback can restore no package at all.
-func (p *patchInstaller) reportUnrestorable(ctx context.Context, job *Job, work *patchset.Job, plan *patchset.Plan) error {
+func (p *PatchInstaller) reportUnrestorable(ctx context.Context, job *Job, work *patchset.Job, plan *patchset.Plan) error {
 	why := p.whyIncomplete(work, plan)
 	if why == "" {
 		return nil
@@ -176,12 +176,12 @@ func (p *patchInstaller) reportUnrestorable(ctx context.Context, job *Job, work 
 	if len(plan.Changes)+len(rest.Kernels) == 0 && !job.Trial.Returns {
 		return api.Failf(api.ErrorNoPrevious, "%s", why)
 	}
-	fmt.Fprintln(&job.out, why)
+	fmt.Fprintln(&job.Out, why)
 	return nil
 }
 
 // whyIncomplete returns why the plan of a rollback does not restore all packages, or "" if the plan is complete.
-func (p *patchInstaller) whyIncomplete(work *patchset.Job, plan *patchset.Plan) string {
+func (p *PatchInstaller) whyIncomplete(work *patchset.Job, plan *patchset.Plan) string {
 	missing := len(work.Set.Packages) - plan.Result.Installed
 	for _, u := range work.Undo {
 		if u.Unfinished() && !patchset.Has(plan.Changes, u.PackageChange) {
@@ -199,7 +199,7 @@ func (p *patchInstaller) whyIncomplete(work *patchset.Job, plan *patchset.Plan) 
 
 // missingOldVersionsDpkg returns the packages that a rollback has not restored, although nobody else has changed
 // them. It also writes all packages that stay to the job's output.
-func (p *patchInstaller) missingOldVersionsDpkg(ctx context.Context, job *Job, db dpkg.Database) (missing []api.PackageChange, err error) {
+func (p *PatchInstaller) missingOldVersionsDpkg(ctx context.Context, job *Job, db dpkg.Database) (missing []api.PackageChange, err error) {
 	todo, foreign, err := p.remainingRollback(ctx, job, db)
 	var needed []api.PackageChange
 	for _, u := range todo {
@@ -209,26 +209,26 @@ func (p *patchInstaller) missingOldVersionsDpkg(ctx context.Context, job *Job, d
 			missing = append(missing, u.PackageChange)
 		}
 	}
-	job.reportNotRolledBack(foreign, needed, missing)
+	reportNotRolledBack(job, foreign, needed, missing)
 	return missing, err
 }
 
 // reportNotRolledBack writes the packages that a rollback has not undone to the job's output, grouped by reason.
-func (j *Job) reportNotRolledBack(foreign, added, missing []api.PackageChange) {
-	j.reportPackages("changed or put on hold since the patch set, and left alone", foreign)
-	j.reportPackages("added by the patch set, and left installed", added)
-	j.reportPackages("not restored", missing)
+func reportNotRolledBack(job *Job, foreign, added, missing []api.PackageChange) {
+	reportPackages(job, "changed or put on hold since the patch set, and left alone", foreign)
+	reportPackages(job, "added by the patch set, and left installed", added)
+	reportPackages(job, "not restored", missing)
 }
 
-func (j *Job) reportPackages(what string, list []api.PackageChange) {
+func reportPackages(job *Job, what string, list []api.PackageChange) {
 	if len(list) > 0 {
-		fmt.Fprintf(&j.out.all, "%s: %s\n", what, patchset.Names(list))
+		fmt.Fprintf(&job.Out.All, "%s: %s\n", what, patchset.Names(list))
 	}
 }
 
 // verifyRollback returns an error unless an operator's rollback has made all planned changes, and has restored every
 // package that nobody else has changed.
-func (p *patchInstaller) verifyRollback(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) verifyRollback(ctx context.Context, job *Job) error {
 	manager, work, err := p.managerAndJob(job)
 	if err != nil || !job.IsRollback {
 		return err
@@ -245,14 +245,14 @@ func (p *patchInstaller) verifyRollback(ctx context.Context, job *Job) error {
 		return err
 	}
 	incomplete := api.Failf(api.ErrorNoPrevious, "the versions before could not be restored: %s", patchset.Names(missing))
-	return errors.Join(incomplete, p.verifyRevert(ctx, job))
+	return errors.Join(incomplete, p.VerifyRevert(ctx, job))
 }
 
-// rolledBackInPart reports whether an operator's rollback has done all that it could, but has left some packages or
+// RolledBackInPart reports whether an operator's rollback has done all that it could, but has left some packages or
 // the kernel of the patch set.
-func (j *Job) rolledBackInPart() bool {
-	if !j.IsRollback || j.Cause == nil || !isOldVersionsRecord(&j.New) {
+func (p *PatchInstaller) RolledBackInPart(job *Job) bool {
+	if !job.IsRollback || job.Cause == nil || !isOldVersionsRecord(&job.New) {
 		return false
 	}
-	return j.Cause.Class == api.ErrorBoot || j.Cause.Class == api.ErrorNoPrevious
+	return job.Cause.Class == api.ErrorBoot || job.Cause.Class == api.ErrorNoPrevious
 }

@@ -20,7 +20,7 @@ import (
 // removeUnneeded removes the packages that only the replaced versions needed, except for packages that are in use. The package
 // manager does not know what is in use. For example, it considers the running PHP version unneeded as soon as a newer version is
 // installed.
-func (p *patchInstaller) removeUnneeded(ctx context.Context, job *Job, manager packages.Manager, unneeded []api.PackageChange) error {
+func (p *PatchInstaller) removeUnneeded(ctx context.Context, job *Job, manager packages.Manager, unneeded []api.PackageChange) error {
 	before, err := p.readServicesBefore(&job.New) // this record includes the services that hooks have stopped
 	if err != nil {
 		return err
@@ -32,15 +32,15 @@ func (p *patchInstaller) removeUnneeded(ctx context.Context, job *Job, manager p
 	before.Add(now)
 	idle, busy, err := splitUnneeded(ctx, manager, unneeded, inUse{&before.Record, p.host.Machine.RunningFiles()})
 	if err == nil && len(idle) > 0 {
-		err = p.run(ctx, job, manager.Remove(idle, job.timeout()))
+		err = p.run(ctx, job, manager.Remove(idle, job.StepTimeout()))
 	}
-	job.reportPackages("no longer needed by a package, and left installed because they are in use", busy)
+	reportPackages(job, "no longer needed by a package, and left installed because they are in use", busy)
 	return err
 }
 
 // tryRemoveUnneeded removes the packages that are no longer needed, and only logs a failure, because the patch set
 // has already passed its checks.
-func (p *patchInstaller) tryRemoveUnneeded(ctx context.Context, job *Job, manager packages.Manager, unneeded []api.PackageChange) error {
+func (p *PatchInstaller) tryRemoveUnneeded(ctx context.Context, job *Job, manager packages.Manager, unneeded []api.PackageChange) error {
 	err := p.removeUnneeded(ctx, job, manager, unneeded)
 	if err != nil && !errors.Is(err, transaction.ErrDetached) {
 		job.Log.Warn("unneeded packages not removed", telemetry.KeyError, err)
@@ -108,7 +108,7 @@ func splitUnneeded(ctx context.Context, manager packages.Manager, unneeded []api
 
 // omitPackagesInUse removes the packages that are in use from a dry run's list of packages to remove, because the
 // real install would keep them.
-func (p *patchInstaller) omitPackagesInUse(ctx context.Context, manager packages.Manager, plan *patchset.Plan) error {
+func (p *PatchInstaller) omitPackagesInUse(ctx context.Context, manager packages.Manager, plan *patchset.Plan) error {
 	if len(plan.Unneeded) == 0 {
 		return nil
 	}

@@ -22,7 +22,7 @@ import (
 
 // firstPlanPath returns the path of the file that keeps the original plan of a release upgrade across retries, or ""
 // for an ordinary patch set.
-func (p *patchInstaller) firstPlanPath(artifact string, set *api.PatchSet) string {
+func (p *PatchInstaller) firstPlanPath(artifact string, set *api.PatchSet) string {
 	if set.Upgrade == nil {
 		return ""
 	}
@@ -30,7 +30,7 @@ func (p *patchInstaller) firstPlanPath(artifact string, set *api.PatchSet) strin
 }
 
 // isAlreadyUpgraded reports whether the set is a release upgrade that the machine has already completed.
-func (p *patchInstaller) isAlreadyUpgraded(work *patchset.Job) bool {
+func (p *PatchInstaller) isAlreadyUpgraded(work *patchset.Job) bool {
 	if work.Set.Upgrade == nil || p.host.Machine.Codename() != work.Set.Upgrade.To {
 		return false
 	}
@@ -39,7 +39,7 @@ func (p *patchInstaller) isAlreadyUpgraded(work *patchset.Job) bool {
 }
 
 // checkUpgrader returns an error if the set is a release upgrade, and the package manager does not support those.
-func (p *patchInstaller) checkUpgrader(manager packages.Manager, set *api.PatchSet) error {
+func (p *PatchInstaller) checkUpgrader(manager packages.Manager, set *api.PatchSet) error {
 	if _, ok := manager.Patcher.(packages.Upgrader); ok || set.Upgrade == nil {
 		return nil
 	}
@@ -49,7 +49,7 @@ func (p *patchInstaller) checkUpgrader(manager packages.Manager, set *api.PatchS
 
 // checkUpgradeAllowed sets job.Upgrade, and returns an error if the set is a release upgrade that is not allowed or
 // no longer needed.
-func (p *patchInstaller) checkUpgradeAllowed(job *Job, manager packages.Manager, work *patchset.Job) error {
+func (p *PatchInstaller) checkUpgradeAllowed(job *Job, manager packages.Manager, work *patchset.Job) error {
 	job.Upgrade = work.Set.Upgrade != nil
 	switch {
 	case !job.Upgrade:
@@ -65,11 +65,11 @@ func (p *patchInstaller) checkUpgradeAllowed(job *Job, manager packages.Manager,
 }
 
 // CheckRollback returns an error if the version r is a release upgrade, which cannot be rolled back. r may be nil.
-func (e *Engine) CheckRollback(r *versions.Record) error {
+func (p *PatchInstaller) CheckRollback(r *versions.Record) error {
 	if r == nil || r.Install.Kind() != api.InstallPatches {
 		return nil
 	}
-	set, _ := readSet(e.Store.Files(r, r.FileName)) // errors are ignored here, because the rollback reports an unreadable file itself
+	set, _ := readSet(p.store.Files(r, r.FileName)) // errors are ignored here, because the rollback reports an unreadable file itself
 	if set == nil || set.Upgrade == nil {
 		return nil
 	}
@@ -78,14 +78,14 @@ func (e *Engine) CheckRollback(r *versions.Record) error {
 
 // forgetPreviousSet records that the job has no previous version to roll back to. It is used for a release upgrade,
 // after which the patch sets of the old release are useless.
-func (p *patchInstaller) forgetPreviousSet(job *Job) error {
+func (p *PatchInstaller) forgetPreviousSet(job *Job) error {
 	job.Old = nil
 	job.New.Previous = ""
 	return p.store.SaveRecord(job.New)
 }
 
 // upgradeRelease switches the machine's repositories to the new release, and then upgrades its packages.
-func (p *patchInstaller) upgradeRelease(ctx context.Context, job *Job) error {
+func (p *PatchInstaller) upgradeRelease(ctx context.Context, job *Job) error {
 	manager, work, err := p.managerAndJob(job)
 	if err != nil {
 		return err
@@ -118,7 +118,7 @@ func (p *patchInstaller) upgradeRelease(ctx context.Context, job *Job) error {
 
 // retryUpgrade plans and runs the rest of a release upgrade once more, after it has failed with cause. That often
 // helps if dpkg was killed, or if a package was configured too early.
-func (p *patchInstaller) retryUpgrade(ctx context.Context, job *Job, cause error) error {
+func (p *PatchInstaller) retryUpgrade(ctx context.Context, job *Job, cause error) error {
 	job.Log.Warn("release upgrade failed, trying the rest", telemetry.KeyError, cause)
 	if err := p.planRemainingWork(ctx, job); err != nil {
 		return fmt.Errorf("%w; %w", cause, err)
@@ -128,14 +128,14 @@ func (p *patchInstaller) retryUpgrade(ctx context.Context, job *Job, cause error
 
 // handleFailedUpgrade returns the error that describes a failed release upgrade, whose packages are never rolled
 // back. If the machine is unhealthy, it also arranges the return to the previous kernel.
-func (p *patchInstaller) handleFailedUpgrade(ctx context.Context, job *Job) error {
-	if job.needsFullRollback() {
+func (p *PatchInstaller) handleFailedUpgrade(ctx context.Context, job *Job) error {
+	if needsFullRollback(job) {
 		if err := p.beginKernelRollback(ctx, job); err != nil {
 			return err
 		}
 	}
 	state := "a release upgrade has no rollback, so the new packages stay"
-	if job.keepsKernelPinned() || (job.needsFullRollback() && job.Trial.New != "") {
+	if keepsKernelPinned(job) || (needsFullRollback(job) && job.Trial.New != "") {
 		state += ", with the kernel " + job.Trial.Previous
 	}
 	return partialError(state + "; fix the cause, then retry to finish it")
@@ -143,6 +143,6 @@ func (p *patchInstaller) handleFailedUpgrade(ctx context.Context, job *Job) erro
 
 // keepsKernelPinned reports whether GRUB must keep booting the old kernel until the next patch set. That is so if a release
 // upgrade has failed before the new kernel's trial boot, because the new kernel may then lack an initramfs.
-func (j *Job) keepsKernelPinned() bool {
-	return j.Upgrade && j.Cause != nil && j.Trial.Previous != "" && j.Trial.New == ""
+func keepsKernelPinned(job *Job) bool {
+	return job.Upgrade && job.Cause != nil && job.Trial.Previous != "" && job.Trial.New == ""
 }

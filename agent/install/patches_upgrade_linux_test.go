@@ -174,7 +174,7 @@ func TestUpgradeInstallsWhatItHasRehearsed(t *testing.T) {
 	require.WithinDuration(t, b.approved.Frozen, lists[0].Checked, time.Second)
 	current, err := b.e.Store.Current("app")
 	require.NoError(t, err)
-	require.ErrorContains(t, b.e.CheckRollback(current), "no rollback")
+	require.ErrorContains(t, RegisterPatches(b.e).CheckRollback(current), "no rollback")
 	require.ErrorContains(t, b.upgrade(t), "for another release")
 }
 

@@ -16,7 +16,7 @@ import (
 )
 
 // revertStage does the work of one stage of a rollback.
-func (e *Engine) revertStage(ctx context.Context, how installer, job *Job) error {
+func (e *Engine) revertStage(ctx context.Context, how Installer, job *Job) error {
 	steady := context.WithoutCancel(ctx)
 	switch job.Stage {
 	case StageReverting:
@@ -24,15 +24,14 @@ func (e *Engine) revertStage(ctx context.Context, how installer, job *Job) error
 	case StageRevertRebooting:
 		return e.reboot(ctx, how, job)
 	case StageRevertVerifying:
-		if r, ok := how.(returner); ok && r.isBackOnOldKernel(job) {
-			job.Trial.Returns = false
+		if k, ok := how.(KernelChanger); ok && k.ContinueRevert(job) {
 			job.Restart = RestartNone
 			job.Stuck = "" // the rest of the rollback determines anew what could not be restored
 			return e.enterStage(job, StageReverting)
 		}
 		var err error
-		if v, ok := how.(revertVerifier); ok {
-			err = v.verifyRevert(steady, job)
+		if v, ok := how.(RevertVerifier); ok {
+			err = v.VerifyRevert(steady, job)
 		}
 		if err == nil {
 			return e.enterStage(job, StageFailing)
@@ -42,7 +41,7 @@ func (e *Engine) revertStage(ctx context.Context, how installer, job *Job) error
 			job.addRollbackFailure(err.Error())
 			return e.enterStage(job, StageFailing)
 		}
-		if job.Tries >= maxTries {
+		if job.Tries >= MaxTries {
 			job.addRollbackFailure(fmt.Sprintf("after %d reboots: %v", job.Tries, e.withOutput(job, err)))
 			return e.enterStage(job, StageFailing)
 		}
@@ -52,7 +51,7 @@ func (e *Engine) revertStage(ctx context.Context, how installer, job *Job) error
 		job.Tries = tries
 		return e.save(job)
 	case StageFailing:
-		if err := how.afterRevert(steady, job); err != nil {
+		if err := how.AfterRevert(steady, job); err != nil {
 			job.Log.Warn("failure handler failed", telemetry.KeyError, e.withOutput(job, err))
 		}
 		return e.enterStage(job, StageCleaning)
@@ -61,11 +60,11 @@ func (e *Engine) revertStage(ctx context.Context, how installer, job *Job) error
 	}
 }
 
-func (e *Engine) revert(ctx context.Context, how installer, job *Job) error {
+func (e *Engine) revert(ctx context.Context, how Installer, job *Job) error {
 	var err error
 	for range revertTries {
-		err = how.revert(ctx, job)
-		if err == nil || errors.Is(err, errNoRollback) {
+		err = how.Revert(ctx, job)
+		if err == nil || errors.Is(err, ErrNoRollback) {
 			break
 		}
 		if errors.Is(err, transaction.ErrDetached) {
@@ -75,9 +74,9 @@ func (e *Engine) revert(ctx context.Context, how installer, job *Job) error {
 		time.Sleep(e.Host.pauseBetweenReverts())
 	}
 	if err != nil {
-		job.Stuck = clipCause(e.withOutput(job, err).Error())
+		job.Stuck = ClipCause(e.withOutput(job, err).Error())
 		if job.IsRollback && job.Old != nil {
-			e.restoreCurrentRecord(job, *job.Old)
+			e.restoreCurrentRecord(how, job, *job.Old)
 		}
 	} else if job.Old != nil {
 		job.Log.Info("previous version restored", "version", job.Old.Version)
@@ -85,7 +84,7 @@ func (e *Engine) revert(ctx context.Context, how installer, job *Job) error {
 	if err == nil {
 		e.restartAfterRevert(ctx, job)
 	}
-	if r, ok := how.(revertRebooter); ok && r.revertNeedsReboot(ctx, job) {
+	if k, ok := how.(KernelChanger); ok && k.RevertNeedsReboot(ctx, job) {
 		job.Restart = RestartSystem
 		job.BootID, _ = e.Host.BootID() // errors are ignored here, because Engine.reboot reports them
 	} else if err != nil {
@@ -109,13 +108,13 @@ func (j *Job) addRollbackFailure(why string) {
 	if j.Stuck != "" {
 		why = j.Stuck + "; " + why
 	}
-	j.Stuck = clipCause(why)
+	j.Stuck = ClipCause(why)
 }
 
 // restoreCurrentRecord records old as the current version again after an operator's rollback has failed. Otherwise a second rollback would
 // go back one version too far. The machine itself may have a mix of both versions.
-func (e *Engine) restoreCurrentRecord(job *Job, old versions.Record) {
-	if !job.rolledBackInPart() { // after a partial rollback the set stays marked as good, or the nodes would send it again
+func (e *Engine) restoreCurrentRecord(how Installer, job *Job, old versions.Record) {
+	if r, ok := how.(PartialReverter); !ok || !r.RolledBackInPart(job) { // after a partial rollback the version stays marked as good, or the nodes would send it again
 		old.Unproven = true
 	}
 	if err := errors.Join(e.Store.SaveRecord(old), e.Store.SwitchTo(old.Name, old.FolderName())); err != nil {
@@ -125,7 +124,7 @@ func (e *Engine) restoreCurrentRecord(job *Job, old versions.Record) {
 
 // reboot reboots the machine, or lets an update module perform its own restart, during an install or a rollback. A module that
 // has rebooted the whole machine is not asked to restart again afterwards.
-func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
+func (e *Engine) reboot(ctx context.Context, how Installer, job *Job) error {
 	next := StageVerifying
 	returning := job.Stage == StageRevertRebooting
 	if returning {
@@ -171,15 +170,15 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 	if job.resumed && job.BootID != "" && boot != job.BootID {
 		return e.afterReboot(job, next)
 	}
-	mayStayPending := job.spec().Kind().IsSetup() && job.spec().Reboot != api.RebootAlways
+	mayStayPending := job.Spec().Kind().IsSetup() && job.Spec().Reboot != api.RebootAlways
 	if mayStayPending && job.Tries == 0 && e.Host.rebootWouldClosePrograms() {
 		return e.skipRebootForUser(job, next)
 	}
-	if job.Tries >= maxTries {
+	if job.Tries >= MaxTries {
 		return e.afterSkippedReboot(how, job, next, job.notRebootedError())
 	}
-	if c, ok := how.(oldKernelChecker); ok && returning {
-		if err := c.checkOldKernel(context.WithoutCancel(ctx), job); err != nil {
+	if k, ok := how.(KernelChanger); ok && returning {
+		if err := k.CheckOldKernel(context.WithoutCancel(ctx), job); err != nil {
 			job.addRollbackFailure(err.Error())
 			return e.enterStage(job, StageFailing)
 		}
@@ -218,7 +217,7 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 	job.resumed = true
 	job.refusal = err
 	wait := e.Host.GoesDownWithin()
-	_, usable := how.(postponer)
+	_, usable := how.(Postponer)
 	exit, ended := errors.AsType[*exec.ExitError](err)
 	cannotRun := errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission)
 	if usable && !returning && cannotRun {
@@ -234,17 +233,12 @@ func (e *Engine) reboot(ctx context.Context, how installer, job *Job) error {
 	if refused {
 		return e.afterSkippedReboot(how, job, next, err)
 	}
-	return nil // the next call tries again, or gives up after maxTries
+	return nil // the next call tries again, or gives up after MaxTries
 }
 
-// oldKernelChecker is an installer that can check, before the reboot of a rollback, that the old kernel would boot.
-type oldKernelChecker interface {
-	checkOldKernel(ctx context.Context, job *Job) error
-}
-
-func prepareReboot(ctx context.Context, how installer, job *Job) error {
-	if p, ok := how.(rebootPreparer); ok {
-		return p.prepareReboot(context.WithoutCancel(ctx), job)
+func prepareReboot(ctx context.Context, how Installer, job *Job) error {
+	if k, ok := how.(KernelChanger); ok {
+		return k.PrepareReboot(context.WithoutCancel(ctx), job)
 	}
 	return nil
 }
@@ -252,7 +246,7 @@ func prepareReboot(ctx context.Context, how installer, job *Job) error {
 // skipRebootForUser continues an install without the reboot that a Windows installer has asked for, because a user
 // is logged on. It records the reboot as pending.
 func (e *Engine) skipRebootForUser(job *Job, next Stage) error {
-	fmt.Fprintln(&job.out.all, "the machine should reboot, and has not because a user is logged on")
+	fmt.Fprintln(&job.Out.All, "the machine should reboot, and has not because a user is logged on")
 	if err := notePendingReboot("the installer of " + job.New.Name + " needs it, and a user was logged on"); err != nil {
 		job.Log.Warn("pending reboot not recorded", telemetry.KeyError, err)
 	}
@@ -292,11 +286,11 @@ func (e *Engine) afterReboot(job *Job, next Stage) error {
 	return e.save(job)
 }
 
-// afterSkippedReboot handles a reboot that did not happen, for the reason err. A patch set continues, and the reboot stays
+// afterSkippedReboot handles a reboot that did not happen, for the reason err. The install of a Postponer continues, and the reboot stays
 // pending. Any other install is rolled back. If the job was already rolling back, the rollback fails.
-func (e *Engine) afterSkippedReboot(how installer, job *Job, next Stage, err error) error {
-	if p, ok := how.(postponer); ok {
-		p.postpone(job, err)
+func (e *Engine) afterSkippedReboot(how Installer, job *Job, next Stage, err error) error {
+	if p, ok := how.(Postponer); ok {
+		p.PostponeReboot(job, err)
 		job.Restart = RestartNone
 		job.BootID = ""
 		return e.enterStage(job, next)
@@ -304,6 +298,6 @@ func (e *Engine) afterSkippedReboot(how installer, job *Job, next Stage, err err
 	if next == StageVerifying {
 		return e.startRollback(job, err)
 	}
-	job.Stuck = clipCause(err.Error())
+	job.Stuck = ClipCause(err.Error())
 	return e.enterStage(job, StageFailing)
 }

@@ -62,7 +62,7 @@ func runStep(ctx context.Context, s *versions.Store, host *Host, job *Job, progr
 	c := process.Script(program)
 	step, _, _ := strings.Cut(name, ".")
 	c.Env = job.scriptEnv(step, state, labels)
-	c.Timeout = job.timeout()
+	c.Timeout = job.StepTimeout()
 	c.Out = out
 	switch err := process.Run(ctx, c); {
 	case err == nil:

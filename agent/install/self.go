@@ -23,12 +23,12 @@ import (
 // poll a node. Then the agent restarts as the new binary, which must poll once more
 // before the install is final.
 type selfInstaller struct {
-	fileInstaller
+	FileInstaller
 	host *Host
 }
 
-func (s *selfInstaller) stage(ctx context.Context, job *Job) error {
-	last, err := s.store.Agent()
+func (s *selfInstaller) Stage(ctx context.Context, job *Job) error {
+	last, err := s.Store.Agent()
 	if err != nil {
 		return err
 	}
@@ -41,10 +41,10 @@ func (s *selfInstaller) stage(ctx context.Context, job *Job) error {
 	}
 	job.New.Replaces = base
 	job.New.Order = last.Order + 1
-	if err := s.fileInstaller.stage(ctx, job); err != nil {
+	if err := s.FileInstaller.Stage(ctx, job); err != nil {
 		return err
 	}
-	path := s.store.Files(&job.New, job.New.FileName)
+	path := s.Store.Files(&job.New, job.New.FileName)
 	if err := s.refuseOlder(ctx, job, path); err != nil {
 		return err
 	}
@@ -83,9 +83,9 @@ func (s *selfInstaller) checkFlagsSupported(ctx context.Context, path string) er
 	return nil
 }
 
-// commit saves the binary that the system service starts as the previous version, so that the first update of the agent can be
+// Commit saves the binary that the system service starts as the previous version, so that the first update of the agent can be
 // rolled back. This runs in the new agent, because the old agent may not have this feature.
-func (s *selfInstaller) commit(ctx context.Context, job *Job) error {
+func (s *selfInstaller) Commit(ctx context.Context, job *Job) error {
 	if s.host.ServiceBinary == "" || job.New.SHA256 == job.New.Replaces { // there is no different binary to roll back to
 		return nil
 	}
@@ -107,7 +107,7 @@ func (s *selfInstaller) commit(ctx context.Context, job *Job) error {
 // followsEarlierUpdate reports whether the agent that ran before the version r was also an update installed by RedFlag. If not,
 // that agent was the original binary, which the system service starts.
 func (s *selfInstaller) followsEarlierUpdate(r *versions.Record) bool {
-	return slices.ContainsFunc(s.store.Agents(), func(o *versions.Record) bool {
+	return slices.ContainsFunc(s.Store.Agents(), func(o *versions.Record) bool {
 		ran := o.Order > 0 && o.Order < r.Order && !o.Unproven
 		return ran && (o.Replaces == r.Replaces || o.SHA256 == r.Replaces)
 	})
@@ -126,18 +126,18 @@ func (s *selfInstaller) importServiceBinary(r *versions.Record) error {
 	}
 	r.Length = info.Size()
 	job := &Job{Progress: Progress{New: *r}, Fill: func(w io.Writer) error { return trust.CopyVerified(w, f, r.Length, r.SHA256) }}
-	return s.store.Restore(r, job.writeFile)
+	return s.Store.Restore(r, job.writeFile)
 }
 
-func (s *selfInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
-	_, err := s.fileInstaller.apply(ctx, job)
+func (s *selfInstaller) Apply(ctx context.Context, job *Job) (Restart, error) {
+	_, err := s.FileInstaller.Apply(ctx, job)
 	return RestartAgent, err
 }
 
-// checkInstalled returns an error unless the running agent is the job's binary. If a package has replaced the agent since, only
+// CheckInstalled returns an error unless the running agent is the job's binary. If a package has replaced the agent since, only
 // an operator can decide which of the two binaries should run.
-func (s *selfInstaller) checkInstalled(ctx context.Context, job *Job) error {
-	if err := s.fileInstaller.checkInstalled(ctx, job); err != nil {
+func (s *selfInstaller) CheckInstalled(ctx context.Context, job *Job) error {
+	if err := s.FileInstaller.CheckInstalled(ctx, job); err != nil {
 		return err
 	}
 	sum, err := versions.HashFile(s.host.Executable)

@@ -13,27 +13,27 @@ import (
 
 // setupInstaller runs .msi packages and setup programs. It asks Windows what is installed, so it skips a
 // product that is already present, and does not trust an exit code alone as proof of success.
-type setupInstaller struct{ fileInstaller }
+type setupInstaller struct{ FileInstaller }
 
 var errUnlisted = fmt.Errorf("%w: the installer has reported success, and its changes stay; "+
-	"publish it with the --product and --product-version that Windows shows under Installed apps", errNoRollback)
+	"publish it with the --product and --product-version that Windows shows under Installed apps", ErrNoRollback)
 
 func (s *setupInstaller) program(job *Job, r *versions.Record) *setup.Program {
 	return &setup.Program{
-		File: s.store.Files(r, r.FileName), Version: r.Version, How: r.Install,
-		LogDir: s.store.Path(r.Name, "logs"), Timeout: job.timeout(), Out: &job.out,
+		File: s.Store.Files(r, r.FileName), Version: r.Version, How: r.Install,
+		LogDir: s.Store.Path(r.Name, "logs"), Timeout: job.StepTimeout(), Out: &job.Out,
 	}
 }
 
-func (s *setupInstaller) stage(ctx context.Context, job *Job) (err error) {
-	if err := s.fileInstaller.stage(ctx, job); err != nil {
+func (s *setupInstaller) Stage(ctx context.Context, job *Job) (err error) {
+	if err := s.FileInstaller.Stage(ctx, job); err != nil {
 		return err
 	}
 	job.Found, err = s.program(job, &job.New).State()
 	return err
 }
 
-func (s *setupInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
+func (s *setupInstaller) Apply(ctx context.Context, job *Job) (Restart, error) {
 	if err := job.countTry(); err != nil {
 		return RestartNone, err
 	}
@@ -45,17 +45,17 @@ func (s *setupInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
 	if err != nil {
 		return RestartNone, err
 	}
-	if _, err := s.fileInstaller.apply(ctx, job); err != nil || job.Found == setup.Installed {
+	if _, err := s.FileInstaller.Apply(ctx, job); err != nil || job.Found == setup.Installed {
 		return RestartNone, err
 	}
 	// After an interruption the installer's exit code is lost, so assume that the installer asked for a reboot.
-	return restartFor(job, needed || job.resumed || job.spec().Reboot == api.RebootAlways)
+	return restartFor(job, needed || job.resumed || job.Spec().Reboot == api.RebootAlways)
 }
 
 // restartFor returns RestartSystem if a reboot is needed and the payload's reboot policy allows one. If the policy forbids a
 // needed reboot, the function records the reboot as pending.
 func restartFor(job *Job, needed bool) (Restart, error) {
-	switch policy := job.spec().Reboot; {
+	switch policy := job.Spec().Reboot; {
 	case !needed:
 		return RestartNone, nil
 	case policy == api.RebootIfNeeded || policy == api.RebootAlways:
@@ -76,7 +76,7 @@ func (j *Job) oldSetup() *versions.Record {
 // replace installs the version to. If from is not nil, the function first removes that version, because Windows installers refuse
 // to downgrade.
 func (s *setupInstaller) replace(ctx context.Context, job *Job, from, to *versions.Record) (restart bool, err error) {
-	if err := s.store.Intact(to); err != nil {
+	if err := s.Store.Intact(to); err != nil {
 		return false, err
 	}
 	if from != nil {
@@ -89,24 +89,24 @@ func (s *setupInstaller) replace(ctx context.Context, job *Job, from, to *versio
 	return restart || again, err
 }
 
-func (s *setupInstaller) verify(ctx context.Context, job *Job) error {
-	err := s.checkInstalled(ctx, job)
+func (s *setupInstaller) Verify(ctx context.Context, job *Job) error {
+	err := s.CheckInstalled(ctx, job)
 	job.Unlisted = err != nil
 	return err
 }
 
-func (s *setupInstaller) checkInstalled(_ context.Context, job *Job) error {
+func (s *setupInstaller) CheckInstalled(_ context.Context, job *Job) error {
 	return s.program(job, &job.New).Verify()
 }
 
-func (s *setupInstaller) revert(ctx context.Context, job *Job) error {
+func (s *setupInstaller) Revert(ctx context.Context, job *Job) error {
 	if old := job.oldSetup(); job.Unlisted && (old == nil || s.program(job, old).Verify() == nil) {
 		// Windows lists no new product to remove, and the old one is still intact.
-		return cmp.Or(s.fileInstaller.revert(ctx, job), errUnlisted)
+		return cmp.Or(s.FileInstaller.Revert(ctx, job), errUnlisted)
 	}
 	needed, err := s.restoreProduct(ctx, job)
 	if errors.Is(err, setup.ErrNoUninstall) {
-		return fmt.Errorf("%w: %w", errNoRollback, err)
+		return fmt.Errorf("%w: %w", ErrNoRollback, err)
 	}
 	if err != nil {
 		return err
@@ -115,13 +115,13 @@ func (s *setupInstaller) revert(ctx context.Context, job *Job) error {
 	if err != nil {
 		return err
 	}
-	return s.fileInstaller.revert(ctx, job)
+	return s.FileInstaller.Revert(ctx, job)
 }
 
 // restoreProduct returns a Windows product to the state that it had before the job.
 func (s *setupInstaller) restoreProduct(ctx context.Context, job *Job) (restart bool, err error) {
 	switch old := job.oldSetup(); {
-	case job.Found == setup.Installed && s.checkInstalled(ctx, job) == nil: // the product was there before; check again, because an operator's rollback may have removed it
+	case job.Found == setup.Installed && s.CheckInstalled(ctx, job) == nil: // the product was there before; check again, because an operator's rollback may have removed it
 		return false, nil
 	case old != nil:
 		restart, err = s.replace(ctx, job, &job.New, old)
@@ -138,5 +138,5 @@ func (s *setupInstaller) restoreProduct(ctx context.Context, job *Job) (restart 
 	if now, err := s.program(job, &job.New).State(); err != nil || now == job.Found {
 		return false, err
 	}
-	return false, fmt.Errorf("%w: the product has changed, and RedFlag has no installer of a previous version", errNoRollback)
+	return false, fmt.Errorf("%w: the product has changed, and RedFlag has no installer of a previous version", ErrNoRollback)
 }

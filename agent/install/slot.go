@@ -11,7 +11,7 @@ import (
 // slotInstaller installs a system image on a device with two system partitions (A/B slots). It writes the inactive
 // slot, and confirms it once the device has booted it and passed the health checks. A rollback boots the other slot
 // again.
-type slotInstaller struct{ fileInstaller }
+type slotInstaller struct{ FileInstaller }
 
 // updater is the program that manages the slots of a device.
 type updater interface {
@@ -26,24 +26,24 @@ type updater interface {
 }
 
 func (s *slotInstaller) updater(job *Job) updater {
-	how := job.spec()
+	how := job.Spec()
 	if how.Kind() == api.InstallRAUC {
-		return &slots.RAUC{Timeout: job.timeout(), Out: &job.out}
+		return &slots.RAUC{Timeout: job.StepTimeout(), Out: &job.Out}
 	}
-	return &slots.SWUpdate{Slots: how.Slots, Args: how.Args, TempDir: s.store.Path(job.New.Name, "tmp"), Timeout: job.timeout(), Out: &job.out}
+	return &slots.SWUpdate{Slots: how.Slots, Args: how.Args, TempDir: s.Store.Path(job.New.Name, "tmp"), Timeout: job.StepTimeout(), Out: &job.Out}
 }
 
-func (s *slotInstaller) stage(ctx context.Context, job *Job) error {
+func (s *slotInstaller) Stage(ctx context.Context, job *Job) error {
 	if _, err := s.updater(job).Origin(ctx); err != nil {
 		return err
 	}
-	if job.spec().Kind() == api.InstallRAUC && slots.HasMarkGoodService(ctx) { // only a warning, because an image that removes this unit must still be installable
-		fmt.Fprintln(&job.out.all, "rauc-mark-good.service is enabled: if the new image has it too, the bootloader keeps a system in which the agent does not start")
+	if job.Spec().Kind() == api.InstallRAUC && slots.HasMarkGoodService(ctx) { // only a warning, because an image that removes this unit must still be installable
+		fmt.Fprintln(&job.Out.All, "rauc-mark-good.service is enabled: if the new image has it too, the bootloader keeps a system in which the agent does not start")
 	}
-	return s.fileInstaller.stage(ctx, job)
+	return s.FileInstaller.Stage(ctx, job)
 }
 
-func (s *slotInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
+func (s *slotInstaller) Apply(ctx context.Context, job *Job) (Restart, error) {
 	now, err := s.updater(job).Origin(ctx)
 	if err != nil {
 		return RestartNone, err
@@ -54,7 +54,7 @@ func (s *slotInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
 	if now.Slot != job.Origin.Slot {
 		// The device restarted before the end of the install was journalled. Another install
 		// would overwrite the old system.
-		return s.fileInstaller.apply(ctx, job)
+		return s.FileInstaller.Apply(ctx, job)
 	}
 	if err := s.ensureIntact(job); err != nil {
 		return RestartNone, err
@@ -62,14 +62,14 @@ func (s *slotInstaller) apply(ctx context.Context, job *Job) (Restart, error) {
 	if err := job.countTry(); err != nil { // this also writes job.Origin to the journal
 		return RestartNone, err
 	}
-	if err := s.updater(job).Install(ctx, s.store.Files(&job.New, job.New.FileName), job.Origin); err != nil {
+	if err := s.updater(job).Install(ctx, s.Store.Files(&job.New, job.New.FileName), job.Origin); err != nil {
 		return RestartNone, err
 	}
-	_, err = s.fileInstaller.apply(ctx, job)
+	_, err = s.FileInstaller.Apply(ctx, job)
 	return RestartSystem, err
 }
 
-func (s *slotInstaller) verify(ctx context.Context, job *Job) error {
+func (s *slotInstaller) Verify(ctx context.Context, job *Job) error {
 	now, err := s.updater(job).Origin(ctx)
 	if err != nil {
 		return err
@@ -81,20 +81,20 @@ func (s *slotInstaller) verify(ctx context.Context, job *Job) error {
 	return nil
 }
 
-func (s *slotInstaller) checkInstalled(ctx context.Context, job *Job) error {
+func (s *slotInstaller) CheckInstalled(ctx context.Context, job *Job) error {
 	return s.checkSlot(ctx, job, job.New.Slot)
 }
 
-// commit tells the bootloader to keep the new slot. It first checks again that this slot runs, because a watchdog
+// Commit tells the bootloader to keep the new slot. It first checks again that this slot runs, because a watchdog
 // may have rebooted the device during the health checks.
-func (s *slotInstaller) commit(ctx context.Context, job *Job) error {
-	if err := s.verify(ctx, job); err != nil {
+func (s *slotInstaller) Commit(ctx context.Context, job *Job) error {
+	if err := s.Verify(ctx, job); err != nil {
 		return err
 	}
 	return s.updater(job).Confirm(ctx)
 }
 
-func (s *slotInstaller) revert(ctx context.Context, job *Job) error {
+func (s *slotInstaller) Revert(ctx context.Context, job *Job) error {
 	if job.Origin == nil {
 		return nil // nothing was written
 	}
@@ -102,15 +102,15 @@ func (s *slotInstaller) revert(ctx context.Context, job *Job) error {
 		return err
 	}
 	job.Restart = RestartNone
-	if s.verifyRevert(ctx, job) != nil {
+	if s.VerifyRevert(ctx, job) != nil {
 		job.Restart = RestartSystem
 	}
-	return s.fileInstaller.revert(ctx, job)
+	return s.FileInstaller.Revert(ctx, job)
 }
 
-// verifyRevert checks that the device runs the old slot (system partition) again. It then marks that slot as working, so that the
+// VerifyRevert checks that the device runs the old slot (system partition) again. It then marks that slot as working, so that the
 // bootloader stops counting boot attempts.
-func (s *slotInstaller) verifyRevert(ctx context.Context, job *Job) error {
+func (s *slotInstaller) VerifyRevert(ctx context.Context, job *Job) error {
 	if err := s.checkSlot(ctx, job, job.Origin.Slot); err != nil {
 		return err
 	}

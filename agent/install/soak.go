@@ -18,10 +18,10 @@ const verifyTime = time.Minute
 func (e *Engine) HealthCheckFunc(r versions.Record, log hclog.Logger) func(context.Context) error {
 	job := &Job{Progress: Progress{New: r}, Log: log}
 	how, _ := e.installer(job) // for an unknown install type, only the health checks run
-	wanted := e.checksOf(job)
+	wanted := checksOf(how, job)
 	return func(ctx context.Context) error {
-		job.out.Reset()
-		err := checks.Run(ctx, wanted, &job.out)
+		job.Out.Reset()
+		err := checks.Run(ctx, wanted, &job.Out)
 		if bundle, ok := how.(*execInstaller); ok && err == nil {
 			ctx, cancel := context.WithTimeout(ctx, verifyTime)
 			defer cancel()

@@ -17,10 +17,14 @@ import (
 // Installing a program does not restart it. This file restarts the services that api.Install.Restart lists, and
 // warns if a health check has tested only the old process.
 
+// ServicesPause is the time between two checks of a service. A service must pass two in a row, which exposes one that crashes
+// soon after each start.
+const ServicesPause = 2 * time.Second
+
 // unitsToRestart returns the systemd services that a job restarts. An operator's rollback also restarts those of the
 // version that it undoes.
 func (j *Job) unitsToRestart() (all []string) {
-	names := j.spec().Restart
+	names := j.Spec().Restart
 	isRollback := j.IsRollback || j.Earlier
 	if isRollback && j.Old != nil && j.Old.Install != nil {
 		names = slices.Concat(names, j.Old.Install.Restart)
@@ -52,9 +56,9 @@ func (e *Engine) checkCanRestartUnits(job *Job) error {
 func (e *Engine) restartUnits(ctx context.Context, job *Job) error {
 	var errs []error
 	for _, unit := range job.unitsToRestart() {
-		err := restartUnit(ctx, unit, job.timeout())
+		err := RestartUnit(ctx, unit, job.StepTimeout())
 		if err == nil {
-			fmt.Fprintf(&job.out.all, "restarted %s\n", unit)
+			fmt.Fprintf(&job.Out.All, "restarted %s\n", unit)
 		} else if !e.isGoneWithRollback(ctx, job, unit) {
 			errs = append(errs, fmt.Errorf("restart %s: %w", unit, err))
 		}
@@ -69,9 +73,9 @@ func (e *Engine) isGoneWithRollback(ctx context.Context, job *Job, unit string) 
 	return (job.IsRollback || job.Earlier) && now[unit].Removed
 }
 
-// restartUnit restarts or starts a systemd service. It first resets the unit's failed state, because systemd refuses to start a
+// RestartUnit restarts or starts a systemd service. It first resets the unit's failed state, because systemd refuses to start a
 // unit that has failed too often.
-func restartUnit(ctx context.Context, unit string, within time.Duration) error {
+func RestartUnit(ctx context.Context, unit string, within time.Duration) error {
 	_, _ = process.Ask(ctx, process.Question{Argv: []string{"systemctl", "reset-failed", "--", unit}, Timeout: within}) // the error is ignored, because this fails for a unit that is not loaded
 	_, err := process.Ask(ctx, process.Question{Argv: []string{"systemctl", "restart", "--", unit}, Timeout: within})
 	return err
@@ -84,7 +88,7 @@ func (e *Engine) checkUnitsKeepRunning(ctx context.Context, job *Job) error {
 	if len(units) == 0 {
 		return nil
 	}
-	time.Sleep(servicesPause)
+	time.Sleep(ServicesPause)
 	now, err := e.Host.Machine.Services(ctx, units...)
 	if err != nil {
 		return err
@@ -106,7 +110,7 @@ func hasEnded(s system.Service) bool {
 // recorded as failed. The services are not checked after a failed first install, because there is no old version to run.
 func (e *Engine) restartAfterRevert(ctx context.Context, job *Job) {
 	if err := e.restartUnits(ctx, job); err != nil {
-		fmt.Fprintf(&job.out.all, "after the rollback: %v\n", err)
+		fmt.Fprintf(&job.Out.All, "after the rollback: %v\n", err)
 	}
 	if job.Old == nil {
 		return
@@ -117,13 +121,13 @@ func (e *Engine) restartAfterRevert(ctx context.Context, job *Job) {
 }
 
 // recordInvocations stores systemd's invocation ID of each service that a health check tests, to tell later whether
-// the service was restarted. Patch sets detect outdated processes in another way.
-func (e *Engine) recordInvocations(ctx context.Context, job *Job) {
-	if job.spec().Kind() == api.InstallPatches {
+// the service was restarted. A ServiceWatcher detects outdated processes itself.
+func (e *Engine) recordInvocations(ctx context.Context, how Installer, job *Job) {
+	if _, ok := how.(ServiceWatcher); ok {
 		return
 	}
 	job.Invocations = map[string]string{}
-	for _, c := range job.spec().Checks {
+	for _, c := range job.Spec().Checks {
 		if c.Kind == api.CheckUnit {
 			job.Invocations[c.Target] = e.Host.Machine.Invocation(ctx, c.Target)
 		}
@@ -139,6 +143,6 @@ func (e *Engine) warnOfOldProcesses(ctx context.Context, job *Job) {
 			continue
 		}
 		job.Log.Warn("health check has seen only the old process", "unit", unit)
-		fmt.Fprintf(&job.out.all, "the check unit:%s has seen only the process from before the install; to test the new version, use redflag publish --restart %[1]s\n", unit)
+		fmt.Fprintf(&job.Out.All, "the check unit:%s has seen only the process from before the install; to test the new version, use redflag publish --restart %[1]s\n", unit)
 	}
 }
