@@ -65,8 +65,8 @@ demo: build ## Run a whole mesh on this machine (ARGS="--once --json --chaos")
 # go test starts packages in the order of its arguments, so those that take longest are first.
 #
 # UNITS is everything outside e2e.
-UNITS := ./agent/install ./packaging ./node ./internal/containers/compose ./agent/execute ./consensus ./p2p ./agent ./trust/attack \
-  ./internal/deltas/rebuild ./internal/distro/sources . ./agent/... ./api/... ./bench/... ./cmd/... ./consensus/... ./examples/... \
+UNITS := ./agent/install/patches ./packaging ./node ./internal/containers/compose ./agent/execute ./consensus ./p2p ./agent ./trust/attack \
+  ./agent/install ./internal/deltas/rebuild ./internal/distro/sources . ./agent/... ./api/... ./bench/... ./cmd/... ./consensus/... ./examples/... \
   ./internal/... ./node/... ./p2p/... ./packaging/... ./payload/... ./policy/... ./publish/... ./ratelimit/... ./regions/... ./stick/... ./trust/...
 # make test-full runs FULL and FULL_SLOW. In make test-release, each of FULL_SLOW is a part of its own.
 FULL_SLOW := ./e2e/network ./e2e/upgrade ./e2e/scale
@@ -75,7 +75,7 @@ FULL := ./e2e/idle ./e2e/release ./e2e/packages ./e2e/images ./e2e/rollouts ./e2
 # The packages outside e2e that start goroutines. RACE has those with the most shared state, which every change must pass.
 RACE := ./node ./agent/execute ./consensus ./p2p ./agent ./agent/fetch ./agent/fetch/swarm ./agent/poll ./consensus/state \
   ./node/longpoll ./node/mesh ./node/mirror ./node/polls ./node/swarms ./p2p/contentstore ./p2p/uplink ./ratelimit ./regions/gossip
-RACE_REST := ./agent/install ./agent/cluster/identity ./agent/cluster/nodes ./agent/fetch/images ./agent/fetch/link ./agent/fetch/local \
+RACE_REST := ./agent/install/patches ./agent/install ./agent/cluster/identity ./agent/cluster/nodes ./agent/fetch/images ./agent/fetch/link ./agent/fetch/local \
   ./agent/fetch/loopback ./agent/host/contact ./agent/host/process ./agent/host/service ./agent/inventory ./agent/packages/apt \
   ./agent/packages/dnf ./agent/packages/dpkg ./agent/packages/rpm ./agent/packages/transaction ./bench ./bench/pairbench ./bench/swarmsim \
   ./cmd/redflag/internal/approvals ./cmd/redflag/internal/daemon ./cmd/redflag/internal/fleet ./cmd/redflag/internal/login \

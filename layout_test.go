@@ -54,7 +54,7 @@ var rooms = map[string][][]string{
 		{"packages/apt", "packages/dnf", "packages/zypper"},
 		{"packages"},
 		{"install", "inventory"},
-		{"journal"},
+		{"install/patches", "journal"},
 		{"fetch"},
 		{"fetch/images"},
 		{"execute"},

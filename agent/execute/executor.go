@@ -24,6 +24,7 @@ import (
 	"redflag/agent/host/holds"
 	"redflag/agent/host/versions"
 	"redflag/agent/install"
+	"redflag/agent/install/patches"
 	"redflag/agent/journal"
 	"redflag/agent/packages"
 	"redflag/api"
@@ -56,7 +57,7 @@ type Executor struct {
 	journal         *journal.Journal
 	versions        *versions.Store
 	engine          *install.Engine
-	patches         *install.PatchInstaller
+	patches         *patches.Installer
 	targets         Targets
 	fetcher         *fetch.Fetcher
 	images          Images
@@ -148,7 +149,7 @@ func New(cfg Config) *Executor {
 	engine := &install.Engine{Store: cfg.Versions, Host: cfg.Host}
 	return &Executor{
 		fetcher: cfg.Fetcher, link: cfg.Link, network: cfg.Network,
-		journal: cfg.Journal, versions: cfg.Versions, engine: engine, patches: install.RegisterPatches(engine),
+		journal: cfg.Journal, versions: cfg.Versions, engine: engine, patches: patches.Register(engine),
 		targets: cfg.Targets, images: cfg.Images, onScan: cfg.OnScan, onAnswer: cfg.OnAnswer,
 		log: cfg.Logger, wake: make(chan struct{}, 1), news: make(chan struct{}), onIncident: cfg.OnIncident,
 		machine: cfg.Machine, system: cfg.System, readiness: cfg.Readiness, settings: cfg.Settings, scans: newSchedule(),

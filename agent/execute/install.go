@@ -13,6 +13,7 @@ import (
 
 	"redflag/agent/host/versions"
 	"redflag/agent/install"
+	"redflag/agent/install/patches"
 	"redflag/agent/packages/patchset"
 	"redflag/api"
 	"redflag/internal/base/secreturl"
@@ -174,7 +175,7 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 	if errors.Is(err, errPostponed) && t.Install.Confirmed && t.Install.Trial.Repeats == 0 {
 		t.routeDue = time.Now().Add(routePause)
 	}
-	if errors.Is(err, install.ErrUnchanged) {
+	if errors.Is(err, patches.ErrUnchanged) {
 		return e.skipPatchSet(ctx, t, job, err)
 	}
 	if out := job.Output(); out != "" {
@@ -274,7 +275,7 @@ func (e *Executor) downloadAhead(ctx context.Context, t *task, job *install.Job)
 func (e *Executor) stageCopy(ctx context.Context, job *install.Job, afford patchset.Afford) (skipped int, err error) {
 	ahead := &install.Job{Progress: job.Progress, Log: job.Log, Afford: afford, Fill: job.Fill, NoReboot: job.NoReboot, SkipsEmpty: job.SkipsEmpty}
 	err = e.engine.Prefetch(ctx, ahead)
-	if errors.Is(err, install.ErrUnchanged) {
+	if errors.Is(err, patches.ErrUnchanged) {
 		job.Progress = ahead.Progress
 	}
 	return ahead.Skipped, err

@@ -11,6 +11,7 @@ import (
 	"redflag/agent/host/process"
 	"redflag/agent/host/versions"
 	"redflag/agent/install"
+	"redflag/agent/install/patches"
 	"redflag/agent/journal"
 	"redflag/api"
 	"redflag/internal/base/telemetry"
@@ -34,7 +35,7 @@ func (e *Executor) prefetchPatches(ctx context.Context, t *task) error {
 		Progress: install.Progress{New: record, Excluded: e.excluded()}, Log: t.log, Afford: e.newPackageCheck(t), SkipsEmpty: true,
 		Fill: func(w io.Writer) error { return e.fetcher.CopyPayload(w, &record) },
 	})
-	if errors.Is(err, install.ErrUnchanged) {
+	if errors.Is(err, patches.ErrUnchanged) {
 		return nil
 	}
 	return err
@@ -89,7 +90,7 @@ func changesPackages(how *api.Install) bool {
 	return how.Kind() == api.InstallPatches || how.Kind() == api.InstallDeb
 }
 
-// checkStillNeeded keeps a patch set from waiting for its maintenance window in vain. It returns install.ErrUnchanged if the
+// checkStillNeeded keeps a patch set from waiting for its maintenance window in vain. It returns patches.ErrUnchanged if the
 // machine has meanwhile got the set's packages in another way. The check downloads no package. It ignores other errors, which the
 // install will report.
 func (e *Executor) checkStillNeeded(ctx context.Context, t *task, job *install.Job) error {
@@ -100,7 +101,7 @@ func (e *Executor) checkStillNeeded(ctx context.Context, t *task, job *install.J
 	noPackages := func(context.Context, *api.PatchSet, []api.PackageChange, func(api.PatchPackage) local.Request) error {
 		return errPostponed
 	}
-	if _, err := e.stageCopy(ctx, job, noPackages); errors.Is(err, install.ErrUnchanged) {
+	if _, err := e.stageCopy(ctx, job, noPackages); errors.Is(err, patches.ErrUnchanged) {
 		return err
 	}
 	return nil

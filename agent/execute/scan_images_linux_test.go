@@ -11,6 +11,7 @@ import (
 	"redflag/agent/host/system"
 	"redflag/agent/host/versions"
 	"redflag/agent/install"
+	"redflag/agent/install/patches"
 	"redflag/agent/packages"
 	"redflag/api"
 )
@@ -32,7 +33,7 @@ func TestScanNamesImagesAsTheirComposeFilesDo(t *testing.T) {
 		require.NoError(t, store.SwitchTo(r.Name, r.FolderName()))
 	}
 	e := &Executor{versions: store, engine: &install.Engine{Store: store}, system: packages.With(&system.System{Root: root})}
-	e.patches = install.RegisterPatches(e.engine)
+	e.patches = patches.Register(e.engine)
 	e.settings = func() api.Settings { return api.Settings{} }
 	require.Equal(t, []api.MachineImage{{Name: "quay.io/a/web:v1", Digest: "sha256:1"}, {Name: "quay.io/a/web:v2", Digest: "sha256:2"}},
 		e.inventory(t.Context(), hclog.NewNullLogger()).Images)

@@ -1,9 +1,6 @@
-package install
+package install_test
 
 import (
-	"context"
-	"errors"
-	"io"
 	"os"
 	"testing"
 	"testing/synctest"
@@ -12,43 +9,44 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/host/process"
+	"redflag/agent/install"
 	"redflag/agent/install/checks"
+	"redflag/agent/install/enginetest"
 	"redflag/agent/install/installtest"
 	"redflag/api"
-	"redflag/internal/base/backoff"
 )
 
 func TestDebUpgradesAndGoesBack(t *testing.T) {
-	b := newBox(t)
+	b := enginetest.New(t)
 	b.NeedDpkg(t)
 	old, next := installtest.Deb(t, "1.0"), installtest.Deb(t, "2.0")
-	require.NoError(t, b.install(t, recordFor(api.InstallDeb, "1.0", old), old))
+	require.NoError(t, b.Install(t, enginetest.RecordFor(api.InstallDeb, "1.0", old), old))
 	require.Equal(t, "1.0", b.DpkgVersion(t))
-	require.NoError(t, b.install(t, recordFor(api.InstallDeb, "2.0", next), next))
+	require.NoError(t, b.Install(t, enginetest.RecordFor(api.InstallDeb, "2.0", next), next))
 	require.Equal(t, "2.0", b.DpkgVersion(t))
 
-	store := b.engine(t).Store
+	store := b.Engine(t).Store
 	cur, err := store.Current("app")
 	require.NoError(t, err)
 	prev, err := store.Previous("app")
 	require.NoError(t, err)
-	b.begin(t, Progress{New: *prev, Old: cur, IsRollback: true})
-	require.NoError(t, b.work(t, nil, nil))
+	b.Begin(t, install.Progress{New: *prev, Old: cur, IsRollback: true})
+	require.NoError(t, b.Work(t, nil, nil))
 	require.Equal(t, "1.0", b.DpkgVersion(t), "a rollback by command")
 
 	broken := []byte("not a package")
-	require.Error(t, b.install(t, recordFor(api.InstallDeb, "3.0", broken), broken))
+	require.Error(t, b.Install(t, enginetest.RecordFor(api.InstallDeb, "3.0", broken), broken))
 	require.Equal(t, "1.0", b.DpkgVersion(t))
 }
 
 func TestDebFirstInstallGoesBackToNothing(t *testing.T) {
-	b := newBox(t)
+	b := enginetest.New(t)
 	b.NeedDpkg(t)
 	payload := installtest.Deb(t, "1.0")
-	r := recordFor(api.InstallDeb, "1.0", payload)
+	r := enginetest.RecordFor(api.InstallDeb, "1.0", payload)
 	r.Install.Checks, r.Install.CheckWithin = []api.HealthCheck{{Kind: api.CheckCommand, Target: "false"}}, api.Duration(50*time.Millisecond)
-	err := b.install(t, r, payload)
-	var back *RolledBackError
+	err := b.Install(t, r, payload)
+	var back *install.RolledBackError
 	require.ErrorAs(t, err, &back)
 	require.Equal(t, api.ErrorHealth, back.Class())
 	require.Equal(t, "none", b.DpkgVersion(t))
@@ -57,11 +55,11 @@ func TestDebFirstInstallGoesBackToNothing(t *testing.T) {
 // TestGateWaitsForAService passes once a service that is slow has come up.
 func TestGateWaitsForAService(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newBox(t)
-		r := recordFor(api.InstallFile, "1.0", []byte("x"))
+		b := enginetest.New(t)
+		r := enginetest.RecordFor(api.InstallFile, "1.0", []byte("x"))
 		r.Install.CheckWithin = api.Duration(20 * time.Second)
 		r.Install.Checks = []api.HealthCheck{{Kind: api.CheckCommand, Target: "cd " + b.Dir + " && { test -e second || { test -e first && : > second; : > first; exit 1; }; }"}}
-		require.NoError(t, b.install(t, r, []byte("x")))
+		require.NoError(t, b.Install(t, r, []byte("x")))
 		require.FileExists(t, b.Path("second"))
 	})
 }
@@ -70,50 +68,31 @@ func TestGateWaitsForAService(t *testing.T) {
 func TestGateReportsTheLastWholeRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for range 4 { // the order of two timers of the same instant is random
-			r := recordFor(api.InstallFile, "1.0", []byte("x"))
-			r.Install.Checks, r.Install.CheckWithin = []api.HealthCheck{{Kind: api.CheckCommand, Target: "echo no; echo licence; exit 1"}}, api.Duration(4*gateEvery)
-			var back *RolledBackError
-			require.ErrorAs(t, newBox(t).install(t, r, []byte("x")), &back)
+			r := enginetest.RecordFor(api.InstallFile, "1.0", []byte("x"))
+			r.Install.Checks, r.Install.CheckWithin = []api.HealthCheck{{Kind: api.CheckCommand, Target: "echo no; echo licence; exit 1"}}, api.Duration(4*time.Second)
+			var back *install.RolledBackError
+			require.ErrorAs(t, enginetest.New(t).Install(t, r, []byte("x")), &back)
 			require.Regexp(t, `no\slicence`, back.Cause.Message)
 		}
 	})
 }
 
-// The gate ends in the middle of a round. That round counts only if a check hangs in it.
-func TestGateTellsASlowCheckFromOneThatHangs(t *testing.T) {
-	for want, rounds := range map[string][]time.Duration{
-		"no licence":        {3 * time.Second, 3 * time.Second, 3 * time.Second},
-		"deadline exceeded": {time.Second, time.Hour},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			err := retryChecks(t.Context(), 10*time.Second, &process.Tail{}, func(ctx context.Context, _ io.Writer) error {
-				if !backoff.Sleep(ctx, rounds[0]) {
-					return ctx.Err()
-				}
-				rounds = rounds[1:]
-				return errors.New("no licence")
-			})
-			require.ErrorContains(t, err, want)
-		})
-	}
-}
-
 func TestFileFirstInstallGoesBackToNothing(t *testing.T) {
-	b := newBox(t)
-	r := recordFor(api.InstallFile, "1.0", []byte("x"))
+	b := enginetest.New(t)
+	r := enginetest.RecordFor(api.InstallFile, "1.0", []byte("x"))
 	r.Install.Checks, r.Install.CheckWithin = []api.HealthCheck{{Kind: api.CheckTCP, Target: "127.0.0.1:1"}}, api.Duration(50*time.Millisecond)
-	var back *RolledBackError
-	require.ErrorAs(t, b.install(t, r, []byte("x")), &back)
+	var back *install.RolledBackError
+	require.ErrorAs(t, b.Install(t, r, []byte("x")), &back)
 	_, err := os.Lstat(b.Path("artifacts", "app", "current"))
 	require.ErrorIs(t, err, os.ErrNotExist)
 }
 
 func TestBundleThatRefusesChangesNothing(t *testing.T) {
-	b := newBox(t)
+	b := enginetest.New(t)
 	payload := installtest.Bundle(t, map[string]string{"pre": "#!/bin/sh\necho no room; exit 3\n", "install": "#!/bin/sh\n: > ../../../../touched\n"})
-	err := b.install(t, recordFor(api.InstallExec, "1.0", payload), payload)
+	err := b.Install(t, enginetest.RecordFor(api.InstallExec, "1.0", payload), payload)
 	require.ErrorContains(t, err, "no room")
-	var back *RolledBackError
+	var back *install.RolledBackError
 	require.Regexp(t, "no room$", err.Error(), "no word of a rollback follows")
 	require.NotErrorAs(t, err, &back)
 	require.NoFileExists(t, b.Path("touched"))
@@ -128,14 +107,14 @@ func TestScriptsDoNotSeeTheAgentsSecrets(t *testing.T) {
 }
 
 func TestSelfThatDoesNotPollChangesNothing(t *testing.T) {
-	b := newBox(t)
+	b := enginetest.New(t)
 	require.NoError(t, os.WriteFile(b.Path("base"), []byte("0.9"), 0o755))
-	require.NoError(t, b.install(t, recordFor(api.InstallSelf, "1.0", []byte("1.0")), []byte("1.0")))
-	next, err := UpdatedBinary(b.Path("artifacts"), b.Path("base"))
+	require.NoError(t, b.Install(t, enginetest.RecordFor(api.InstallSelf, "1.0", []byte("1.0")), []byte("1.0")))
+	next, err := install.UpdatedBinary(b.Path("artifacts"), b.Path("base"))
 	require.NoError(t, err)
-	require.Equal(t, "1.0", read(t, next))
+	require.Equal(t, "1.0", installtest.Read(t, next))
 	require.NoError(t, os.WriteFile(b.Path("base"), []byte("a package upgrade"), 0o755))
-	next, err = UpdatedBinary(b.Path("artifacts"), b.Path("base"))
+	next, err = install.UpdatedBinary(b.Path("artifacts"), b.Path("base"))
 	require.NoError(t, err)
 	require.Empty(t, next, "what the package brings wins")
 }
@@ -143,30 +122,23 @@ func TestSelfThatDoesNotPollChangesNothing(t *testing.T) {
 // TestSelfUnderAnotherName publishes the agent under a second name. The one that was installed
 // last runs, and after a failed install the one before it.
 func TestSelfUnderAnotherName(t *testing.T) {
-	b := newBox(t)
+	b := enginetest.New(t)
 	require.NoError(t, os.WriteFile(b.Path("base"), []byte("0.9"), 0o755))
-	install := func(name, version string, checks ...api.HealthCheck) error {
-		r := recordFor(api.InstallSelf, version, []byte(version))
+	installVersion := func(name, version string, checks ...api.HealthCheck) error {
+		r := enginetest.RecordFor(api.InstallSelf, version, []byte(version))
 		r.Name, r.Install.Checks, r.Install.CheckWithin = name, checks, api.Duration(1)
-		return b.install(t, r, []byte(version))
+		return b.Install(t, r, []byte(version))
 	}
 	runs := func() string {
-		path, err := UpdatedBinary(b.Path("artifacts"), b.Path("base"))
+		path, err := install.UpdatedBinary(b.Path("artifacts"), b.Path("base"))
 		require.NoError(t, err)
-		return read(t, path)
+		return installtest.Read(t, path)
 	}
-	require.NoError(t, install("agent", "1.0"))
-	require.NoError(t, install("redflag", "2.0"))
+	require.NoError(t, installVersion("agent", "1.0"))
+	require.NoError(t, installVersion("redflag", "2.0"))
 	require.Equal(t, "2.0", runs())
-	require.NoError(t, install("agent", "3.0"))
+	require.NoError(t, installVersion("agent", "3.0"))
 	require.Equal(t, "3.0", runs())
-	requireRolledBack(t, install("redflag", "4.0", api.HealthCheck{Kind: api.CheckCommand, Target: "false"}))
+	enginetest.RequireRolledBack(t, installVersion("redflag", "4.0", api.HealthCheck{Kind: api.CheckCommand, Target: "false"}))
 	require.Equal(t, "3.0", runs())
-}
-
-func requireRolledBack(t *testing.T, err error) *RolledBackError {
-	t.Helper()
-	var back *RolledBackError
-	require.ErrorAs(t, err, &back)
-	return back
 }

@@ -1,4 +1,4 @@
-package install
+package install_test
 
 import (
 	"os"
@@ -7,6 +7,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/install"
+	"redflag/agent/install/enginetest"
 	"redflag/agent/install/installtest"
 	"redflag/api"
 	"redflag/payload/archive"
@@ -15,11 +17,11 @@ import (
 // TestInstalledFilesAreCompared changes what is installed, installs the same version
 // again, and rolls that back to what was there.
 func TestInstalledFilesAreCompared(t *testing.T) {
-	b := newBox(t)
+	b := enginetest.New(t)
 	payload := []byte("good")
-	r := recordFor(api.InstallFile, "1.0", payload)
-	require.NoError(t, b.install(t, r, payload))
-	engine, file := b.engine(t), b.Path("artifacts", "app", "current", "app.bin")
+	r := enginetest.RecordFor(api.InstallFile, "1.0", payload)
+	require.NoError(t, b.Install(t, r, payload))
+	engine, file := b.Engine(t), b.Path("artifacts", "app", "current", "app.bin")
 	holds := func() error {
 		cur, err := engine.Store.Current("app")
 		require.NoError(t, err)
@@ -34,39 +36,39 @@ func TestInstalledFilesAreCompared(t *testing.T) {
 	} {
 		require.NoError(t, damage())
 		require.ErrorIs(t, holds(), archive.ErrChanged)
-		require.NoError(t, b.install(t, r, payload))
+		require.NoError(t, b.Install(t, r, payload))
 		require.NoError(t, holds())
 	}
 
 	require.NoError(t, os.WriteFile(file, []byte("hotfix"), 0o600))
 	r.Install.Checks, r.Install.CheckWithin = []api.HealthCheck{{Kind: api.CheckCommand, Target: "false"}}, api.Duration(1)
-	var back *RolledBackError
-	require.ErrorAs(t, b.install(t, r, payload), &back)
-	require.Equal(t, "hotfix", read(t, file))
+	var back *install.RolledBackError
+	require.ErrorAs(t, b.Install(t, r, payload), &back)
+	require.Equal(t, "hotfix", installtest.Read(t, file))
 }
 
 // TestChangedScriptsDoNotRun changes the scripts of a version that is kept for a rollback,
 // and those of an install that a crash has interrupted.
 func TestChangedScriptsDoNotRun(t *testing.T) {
-	b := newBox(t)
+	b := enginetest.New(t)
 	one, two := installtest.Scripts(t, "1.0"), installtest.Scripts(t, "2.0")
-	require.NoError(t, b.install(t, recordFor(api.InstallExec, "1.0", one), one))
-	require.NoError(t, b.install(t, recordFor(api.InstallExec, "2.0", two), two))
-	store := b.engine(t).Store
+	require.NoError(t, b.Install(t, enginetest.RecordFor(api.InstallExec, "1.0", one), one))
+	require.NoError(t, b.Install(t, enginetest.RecordFor(api.InstallExec, "2.0", two), two))
+	store := b.Engine(t).Store
 	cur, err := store.Current("app")
 	require.NoError(t, err)
 	prev, err := store.Previous("app")
 	require.NoError(t, err)
 	evil := []byte("#!/bin/sh\n: > ../../../../evil\n")
 	require.NoError(t, os.WriteFile(store.Files(prev, "install"), evil, 0o755))
-	b.begin(t, Progress{New: *prev, Old: cur, IsRollback: true})
-	require.NoError(t, b.work(t, one, nil))
-	require.Equal(t, "1.0", read(t, b.Path("live")))
+	b.Begin(t, install.Progress{New: *prev, Old: cur, IsRollback: true})
+	require.NoError(t, b.Work(t, one, nil))
+	require.Equal(t, "1.0", installtest.Read(t, b.Path("live")))
 
-	b.begin(t, Progress{Stage: StageApplying, New: *cur, Old: prev})
+	b.Begin(t, install.Progress{Stage: install.StageApplying, New: *cur, Old: prev})
 	require.NoError(t, os.WriteFile(store.Files(cur, "rollback"), evil, 0o755))
-	var back *RolledBackError
-	require.ErrorAs(t, b.work(t, two, nil), &back)
-	require.Equal(t, "1.0", read(t, b.Path("live")))
+	var back *install.RolledBackError
+	require.ErrorAs(t, b.Work(t, two, nil), &back)
+	require.Equal(t, "1.0", installtest.Read(t, b.Path("live")))
 	require.NoFileExists(t, b.Path("evil"))
 }

@@ -1,6 +1,6 @@
 //go:build unix
 
-package install
+package install_test
 
 import (
 	"context"
@@ -15,6 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/agent/host/versions"
+	"redflag/agent/install"
+	"redflag/agent/install/enginetest"
 	"redflag/agent/install/installtest"
 	"redflag/api"
 	"redflag/internal/testing/testwait"
@@ -62,7 +64,7 @@ exit 0
 `
 
 // calls are the states that the module saw since the last look.
-func (b box) calls(tb testing.TB) string {
+func calls(tb testing.TB, b enginetest.Box) string {
 	tb.Helper()
 	got, err := os.ReadFile(b.Path("calls"))
 	require.NoError(tb, err)
@@ -70,40 +72,28 @@ func (b box) calls(tb testing.TB) string {
 	return strings.Join(strings.Fields(string(got)), " ")
 }
 
-func (b box) set(tb testing.TB, name, content string) {
-	tb.Helper()
-	require.NoError(tb, os.WriteFile(b.Path(name), []byte(content), 0o600))
-}
-
 // streamed is a machine with streamModule and version 1.0, and a record of 2.0.
-func streamed(t *testing.T) (box, versions.Record, []byte) {
+func streamed(t *testing.T) (enginetest.Box, versions.Record, []byte) {
 	t.Helper()
-	b := newBox(t)
+	b := enginetest.New(t)
 	b.Module(t, "stream", streamModule)
 	one := installtest.Bundle(t, map[string]string{"a": "1.", "b": "0"})
-	r := recordFor(api.InstallModule, "1.0", one)
+	r := enginetest.RecordFor(api.InstallModule, "1.0", one)
 	r.Install.Module = "stream"
-	require.NoError(t, b.install(t, r, one))
-	require.Equal(t, "1.0", read(t, b.Path("live")))
-	require.Equal(t, "ProvidePayloadFileSizes DownloadWithFileSizes ArtifactInstall NeedsArtifactReboot ArtifactCommit Cleanup", b.calls(t))
+	require.NoError(t, b.Install(t, r, one))
+	require.Equal(t, "1.0", installtest.Read(t, b.Path("live")))
+	require.Equal(t, "ProvidePayloadFileSizes DownloadWithFileSizes ArtifactInstall NeedsArtifactReboot ArtifactCommit Cleanup", calls(t, b))
 	require.NoDirExists(t, b.Path("artifacts", "app", "module"))
 	two := installtest.Bundle(t, map[string]string{"a": "2.", "b": "0"})
-	r = recordFor(api.InstallModule, "2.0", two)
+	r = enginetest.RecordFor(api.InstallModule, "2.0", two)
 	r.Install.Module = "stream"
 	return b, r, two
 }
 
-func read(tb testing.TB, path string) string {
-	tb.Helper()
-	b, err := os.ReadFile(path)
-	require.NoError(tb, err)
-	return string(b)
-}
-
 func TestModuleStreams(t *testing.T) {
 	b, r, payload := streamed(t)
-	require.NoError(t, b.install(t, r, payload))
-	require.Equal(t, "2.0", read(t, b.Path("live")))
+	require.NoError(t, b.Install(t, r, payload))
+	require.Equal(t, "2.0", installtest.Read(t, b.Path("live")))
 }
 
 // A job that is not wanted any more, and has not begun, leaves nothing; one that is
@@ -114,64 +104,64 @@ func TestModuleStoppedBeforeItBegins(t *testing.T) {
 			b, r, payload := streamed(t)
 			ctx, cancel := context.WithCancelCause(t.Context())
 			defer cancel(nil)
-			var noted Stage
-			job := &Job{
-				Progress: Progress{New: r}, Log: hclog.NewNullLogger(),
-				Save: func(p *Progress) error {
+			var noted install.Stage
+			job := &install.Job{
+				Progress: install.Progress{New: r}, Log: hclog.NewNullLogger(),
+				Save: func(p *install.Progress) error {
 					noted = p.Stage
-					if p.Stage == StageStaged {
+					if p.Stage == install.StageStaged {
 						cancel(why)
 					}
 					return nil
 				},
 				Fill: func(w io.Writer) error { _, err := w.Write(payload); return err },
 			}
-			require.ErrorIs(t, b.engine(t).Run(ctx, job), why)
-			calls := b.calls(t)
-			require.NotContains(t, calls, "ArtifactInstall")
+			require.ErrorIs(t, b.Engine(t).Run(ctx, job), why)
+			called := calls(t, b)
+			require.NotContains(t, called, "ArtifactInstall")
 			if errors.Is(why, context.Canceled) {
-				require.NotContains(t, calls, "Cleanup")
+				require.NotContains(t, called, "Cleanup")
 				require.DirExists(t, b.Path("artifacts", "app", "module"))
 				return
 			}
-			require.True(t, strings.HasSuffix(calls, "Cleanup"), calls)
+			require.True(t, strings.HasSuffix(called, "Cleanup"), called)
 			require.NoDirExists(t, b.Path("artifacts", "app", "module"))
-			require.Equal(t, StageNew, noted, "the next start must not apply what is gone")
+			require.Equal(t, install.StageNew, noted, "the next start must not apply what is gone")
 		})
 	}
 }
 
 func TestModuleFailsToCommit(t *testing.T) {
 	b, r, payload := streamed(t)
-	b.set(t, "fail-ArtifactCommit", "")
-	var back *RolledBackError
-	require.ErrorAs(t, b.install(t, r, payload), &back)
-	require.Equal(t, "1.0", read(t, b.Path("live")))
+	b.Write(t, "fail-ArtifactCommit", "")
+	var back *install.RolledBackError
+	require.ErrorAs(t, b.Install(t, r, payload), &back)
+	require.Equal(t, "1.0", installtest.Read(t, b.Path("live")))
 	require.Equal(t, "ProvidePayloadFileSizes DownloadWithFileSizes ArtifactInstall NeedsArtifactReboot ArtifactCommit "+
-		"SupportsRollback ArtifactRollback ArtifactFailure Cleanup", b.calls(t))
+		"SupportsRollback ArtifactRollback ArtifactFailure Cleanup", calls(t, b))
 }
 
 func TestModuleReboots(t *testing.T) {
 	b, r, payload := streamed(t)
-	b.set(t, "needs-reboot", "Yes")
-	require.NoError(t, b.install(t, r, payload))
-	require.Equal(t, "ProvidePayloadFileSizes DownloadWithFileSizes ArtifactInstall NeedsArtifactReboot ArtifactReboot ArtifactVerifyReboot ArtifactCommit Cleanup", b.calls(t))
+	b.Write(t, "needs-reboot", "Yes")
+	require.NoError(t, b.Install(t, r, payload))
+	require.Equal(t, "ProvidePayloadFileSizes DownloadWithFileSizes ArtifactInstall NeedsArtifactReboot ArtifactReboot ArtifactVerifyReboot ArtifactCommit Cleanup", calls(t, b))
 }
 
 func TestModuleRebootsBackAtMostThreeTimes(t *testing.T) {
 	for failures, stuck := range map[string]bool{"1": false, "9": true} {
 		b, r, payload := streamed(t)
-		b.set(t, "needs-reboot", "Yes")
-		b.set(t, "fail-ArtifactVerifyReboot", "")
-		b.set(t, "fail-ArtifactVerifyRollbackReboot", failures)
-		err := b.install(t, r, payload)
-		var back *RolledBackError
+		b.Write(t, "needs-reboot", "Yes")
+		b.Write(t, "fail-ArtifactVerifyReboot", "")
+		b.Write(t, "fail-ArtifactVerifyRollbackReboot", failures)
+		err := b.Install(t, r, payload)
+		var back *install.RolledBackError
 		require.Equal(t, !stuck, errors.As(err, &back), "%v", err)
-		calls := b.calls(t)
-		want := map[string]int{"1": 2, "9": MaxTries}[failures]
-		require.Equal(t, want, strings.Count(calls, "ArtifactRollbackReboot ArtifactVerifyRollbackReboot"), calls)
-		require.True(t, strings.HasSuffix(calls, "ArtifactFailure Cleanup"), calls)
-		require.Equal(t, "1.0", read(t, b.Path("live")))
+		called := calls(t, b)
+		want := map[string]int{"1": 2, "9": install.MaxTries}[failures]
+		require.Equal(t, want, strings.Count(called, "ArtifactRollbackReboot ArtifactVerifyRollbackReboot"), called)
+		require.True(t, strings.HasSuffix(called, "ArtifactFailure Cleanup"), called)
+		require.Equal(t, "1.0", installtest.Read(t, b.Path("live")))
 	}
 }
 
@@ -179,8 +169,8 @@ func TestModuleRebootsBackAtMostThreeTimes(t *testing.T) {
 // it again in a new boot.
 func TestSystemReboot(t *testing.T) {
 	b, r, payload := streamed(t)
-	b.set(t, "needs-reboot", "Automatic")
-	b.set(t, "boot_id", "first")
+	b.Write(t, "needs-reboot", "Automatic")
+	b.Write(t, "boot_id", "first")
 	down := errors.New("the machine goes down")
 	boots := 0
 	reboot := func(step string) error {
@@ -191,24 +181,24 @@ func TestSystemReboot(t *testing.T) {
 		}
 		return nil
 	}
-	cur, err := b.engine(t).Store.Current("app")
+	cur, err := b.Engine(t).Store.Current("app")
 	require.NoError(t, err)
-	b.begin(t, Progress{New: r, Old: cur})
-	require.ErrorIs(t, b.work(t, payload, reboot), down)
-	b.set(t, "boot_id", "second")
-	require.NoError(t, b.work(t, payload, nil))
-	require.Equal(t, "2.0", read(t, b.Path("live")))
-	require.True(t, strings.HasSuffix(b.calls(t), "NeedsArtifactReboot ArtifactVerifyReboot ArtifactCommit Cleanup"))
+	b.Begin(t, install.Progress{New: r, Old: cur})
+	require.ErrorIs(t, b.Work(t, payload, reboot), down)
+	b.Write(t, "boot_id", "second")
+	require.NoError(t, b.Work(t, payload, nil))
+	require.Equal(t, "2.0", installtest.Read(t, b.Path("live")))
+	require.True(t, strings.HasSuffix(calls(t, b), "NeedsArtifactReboot ArtifactVerifyReboot ArtifactCommit Cleanup"))
 }
 
 func TestRefusedRebootNamesItsCause(t *testing.T) {
 	b, r, payload := streamed(t)
-	b.set(t, "needs-reboot", "Automatic")
-	b.set(t, "boot_id", "first")
-	e := b.engine(t)
+	b.Write(t, "needs-reboot", "Automatic")
+	b.Write(t, "boot_id", "first")
+	e := b.Engine(t)
 	e.Host.RebootCommand, e.Host.DownWithin = []string{"sh", "-c", "echo Operation inhibited by editor >&2; exit 1"}, 1
-	err := e.Run(t.Context(), &Job{
-		Progress: Progress{New: r}, Save: b.save, Log: hclog.NewNullLogger(),
+	err := e.Run(t.Context(), &install.Job{
+		Progress: install.Progress{New: r}, Save: b.Save, Log: hclog.NewNullLogger(),
 		Fill: func(w io.Writer) error { _, err := w.Write(payload); return err },
 	})
 	require.ErrorContains(t, err, "did not reboot in 3 tries: Operation inhibited by editor")
@@ -220,24 +210,24 @@ func TestModuleMustReadWhatItAsksFor(t *testing.T) {
 		"no stream":     "cat stream-next > /dev/null",
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newBox(t)
+			b := enginetest.New(t)
 			b.Module(t, "lazy", "#!/bin/sh\ncd \"$2\"\nif test \"$1\" = Download; then "+download+"; fi\nexit 0\n")
 			payload := []byte(strings.Repeat("x", 1<<20))
-			r := recordFor(api.InstallModule, "1.0", payload)
+			r := enginetest.RecordFor(api.InstallModule, "1.0", payload)
 			r.Install = &api.Install{Type: api.InstallModule, Module: "lazy"}
-			require.ErrorContains(t, b.install(t, r, payload), "did not read all of app.bin")
+			require.ErrorContains(t, b.Install(t, r, payload), "did not read all of app.bin")
 		})
 	}
 }
 
 func TestModuleThatIsMissingOrHangs(t *testing.T) {
-	b := newBox(t)
-	r := recordFor(api.InstallModule, "1.0", []byte("x"))
+	b := enginetest.New(t)
+	r := enginetest.RecordFor(api.InstallModule, "1.0", []byte("x"))
 	r.Install = &api.Install{Type: api.InstallModule, Module: "hang", StepTimeout: api.Duration(200e6)}
-	require.Equal(t, api.ErrorUnsupported, ClassOf(b.install(t, r, []byte("x"))))
-	for start := time.Now(); ; b = newBox(t) { // on a busy machine the limit can end another step
+	require.Equal(t, api.ErrorUnsupported, install.ClassOf(b.Install(t, r, []byte("x"))))
+	for start := time.Now(); ; b = enginetest.New(t) { // on a busy machine the limit can end another step
 		b.Module(t, "hang", "#!/bin/sh\nif test \"$1\" = ArtifactInstall; then sleep 600 & echo $! > \"$2/../../../pid\"; wait; fi\nexit 0\n")
-		err := b.install(t, r, []byte("x"))
+		err := b.Install(t, r, []byte("x"))
 		require.ErrorContains(t, err, "took longer than 200ms")
 		if pid, _ := os.ReadFile(b.Path("pid")); len(pid) > 0 && strings.Contains(err.Error(), "could not be restored: no rollback is possible") {
 			return
@@ -248,24 +238,24 @@ func TestModuleThatIsMissingOrHangs(t *testing.T) {
 
 // TestModuleOfTheManual runs the module that docs/operations/modules.md shows.
 func TestModuleOfTheManual(t *testing.T) {
-	_, script, ok := strings.Cut(read(t, "../../docs/operations/modules.md"), "```sh\n")
+	_, script, ok := strings.Cut(installtest.Read(t, "../../docs/operations/modules.md"), "```sh\n")
 	require.True(t, ok)
 	script, _, ok = strings.Cut(script, "```")
 	require.True(t, ok)
-	b := newBox(t)
+	b := enginetest.New(t)
 	b.Module(t, "copy", script)
-	install := func(version string, checks ...api.HealthCheck) error {
-		r := recordFor(api.InstallModule, version, []byte(version))
+	installVersion := func(version string, checks ...api.HealthCheck) error {
+		r := enginetest.RecordFor(api.InstallModule, version, []byte(version))
 		r.Install = &api.Install{
 			Type: api.InstallModule, Module: "copy", Params: map[string]string{"dest": b.Path("live")},
 			Checks: checks, CheckWithin: api.Duration(50e6),
 		}
-		return b.install(t, r, []byte(version))
+		return b.Install(t, r, []byte(version))
 	}
-	require.NoError(t, install("1.0"))
-	require.NoError(t, install("2.0"))
-	require.Equal(t, "2.0", read(t, b.Path("live")))
-	var back *RolledBackError
-	require.ErrorAs(t, install("3.0", api.HealthCheck{Kind: api.CheckCommand, Target: "false"}), &back)
-	require.Equal(t, "2.0", read(t, b.Path("live")))
+	require.NoError(t, installVersion("1.0"))
+	require.NoError(t, installVersion("2.0"))
+	require.Equal(t, "2.0", installtest.Read(t, b.Path("live")))
+	var back *install.RolledBackError
+	require.ErrorAs(t, installVersion("3.0", api.HealthCheck{Kind: api.CheckCommand, Target: "false"}), &back)
+	require.Equal(t, "2.0", installtest.Read(t, b.Path("live")))
 }

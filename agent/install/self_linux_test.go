@@ -2,13 +2,14 @@ package install
 
 import (
 	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
 func TestSelfMustKnowTheConfiguration(t *testing.T) {
-	path := newBox(t).Path("earlier")
+	path := filepath.Join(t.TempDir(), "earlier")
 	script := "#!/bin/sh\n[ $3 != --later=0 ] || echo unknown flag >&2\nexit 2\n"
 	require.NoError(t, os.WriteFile(path, []byte(script), 0o755))
 	s := &selfInstaller{host: &Host{Flags: []string{"label"}}}

@@ -1,4 +1,4 @@
-package install
+package install_test
 
 import (
 	"os"
@@ -6,14 +6,17 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/install"
+	"redflag/agent/install/enginetest"
+	"redflag/agent/install/installtest"
 	"redflag/api"
 )
 
 func TestSelfRollsBackToTheBinaryThatRan(t *testing.T) {
-	b := newBox(t)
-	store := b.engine(t).Store
+	b := enginetest.New(t)
+	store := b.Engine(t).Store
 	update := func(version string) {
-		require.NoError(t, b.install(t, recordFor(api.InstallSelf, version, []byte(version)), []byte(version)))
+		require.NoError(t, b.Install(t, enginetest.RecordFor(api.InstallSelf, version, []byte(version)), []byte(version)))
 	}
 	rollBack := func() string {
 		cur, err := store.Current("app")
@@ -21,9 +24,9 @@ func TestSelfRollsBackToTheBinaryThatRan(t *testing.T) {
 		prev, err := store.Previous("app")
 		require.NoError(t, err)
 		require.NotNil(t, prev)
-		b.begin(t, Progress{New: *prev, Old: cur, IsRollback: true})
-		require.NoError(t, b.work(t, nil, nil))
-		return read(t, b.engine(t).Host.Executable)
+		b.Begin(t, install.Progress{New: *prev, Old: cur, IsRollback: true})
+		require.NoError(t, b.Work(t, nil, nil))
+		return installtest.Read(t, b.Engine(t).Host.Executable)
 	}
 	require.NoError(t, os.WriteFile(b.Path("base"), []byte("first"), 0o755))
 	update("1.0")

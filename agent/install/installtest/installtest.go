@@ -41,6 +41,20 @@ func (b Box) Path(elem ...string) string {
 	return filepath.Join(append([]string{b.Dir}, elem...)...)
 }
 
+// Write writes a file on the machine.
+func (b Box) Write(tb testing.TB, name, content string) {
+	tb.Helper()
+	require.NoError(tb, os.WriteFile(b.Path(name), []byte(content), 0o600))
+}
+
+// Read returns the content of a file.
+func Read(tb testing.TB, path string) string {
+	tb.Helper()
+	b, err := os.ReadFile(path)
+	require.NoError(tb, err)
+	return string(b)
+}
+
 // DpkgArgs returns the arguments that make dpkg work on the test machine's root directory, without fsync.
 func (b Box) DpkgArgs() []string {
 	return []string{"--root=" + b.Path("root"), "--force-not-root", "--force-bad-path", "--force-unsafe-io", "--force-script-chrootless"}
@@ -105,6 +119,21 @@ func (b Box) Dpkg(tb testing.TB, args ...string) {
 	tb.Helper()
 	output, err := exec.CommandContext(tb.Context(), "dpkg", append(b.DpkgArgs(), args...)...).CombinedOutput()
 	require.NoError(tb, err, string(output))
+}
+
+// InstallByHand installs a package as an administrator does, with some options of dpkg.
+func (b Box) InstallByHand(tb testing.TB, deb []byte, options ...string) {
+	tb.Helper()
+	require.NoError(tb, os.WriteFile(b.Path("hand.deb"), deb, 0o600))
+	b.Dpkg(tb, append(options, "--install", b.Path("hand.deb"))...)
+}
+
+// Packages lists the name, version and status of each package that dpkg has.
+func (b Box) Packages(tb testing.TB) string {
+	tb.Helper()
+	out, err := exec.CommandContext(tb.Context(), "dpkg-query", "--root="+b.Path("root"), "--show", "--showformat=${Package} ${Version} ${db:Status-Status}\n").Output()
+	require.NoError(tb, err)
+	return strings.TrimSpace(string(out))
 }
 
 // NeedDpkg creates an empty dpkg database in the test machine's root directory. It skips the test if dpkg cannot
