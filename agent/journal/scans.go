@@ -11,15 +11,17 @@ import (
 )
 
 // The bucket and key for the time of the last scan that got a result. The first such scan creates the bucket.
+// A stored journal may have the key "last" too. It is ignored, because nodes discard the scans of an agent that is too old for
+// them, so that the updated agent must not wait for the next interval.
 var (
 	bucketScans = []byte("scans")
-	keyLastScan = []byte("last")
+	keyLastScan = []byte("latest")
 )
 
 // LastScan returns the time of the last scan that got a result, or zero.
 func (j *Journal) LastScan() (at time.Time, err error) {
 	err = j.db.View(func(tx *bolt.Tx) error {
-		if b := tx.Bucket(bucketScans); b != nil {
+		if b := tx.Bucket(bucketScans); b != nil && b.Get(keyLastScan) != nil {
 			return at.UnmarshalText(b.Get(keyLastScan))
 		}
 		return nil

@@ -10,7 +10,10 @@ import (
 
 // bucketSummary has the summary of the last scan, also of a failed one. That cannot be in bucketScans, where earlier
 // versions expect the time of a scan with a result.
-var bucketSummary = []byte("summary")
+var (
+	bucketSummary = []byte("summary")
+	keySummary    = []byte("last")
+)
 
 func putScanSummary(tx *bolt.Tx, inv *api.Inventory) error {
 	summary, err := json.Marshal(api.Inventory{
@@ -24,14 +27,14 @@ func putScanSummary(tx *bolt.Tx, inv *api.Inventory) error {
 	if err != nil {
 		return err
 	}
-	return b.Put(keyLastScan, summary)
+	return b.Put(keySummary, summary)
 }
 
 // ScanSummary returns the counts and caveats of the last scan, or nil.
 func (j *Journal) ScanSummary() (inv *api.Inventory, err error) {
 	err = j.db.View(func(tx *bolt.Tx) error {
 		if b := tx.Bucket(bucketSummary); b != nil {
-			return json.Unmarshal(b.Get(keyLastScan), &inv)
+			return json.Unmarshal(b.Get(keySummary), &inv)
 		}
 		return nil
 	})
