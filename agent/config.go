@@ -92,8 +92,6 @@ type Config struct {
 	Route    func(context.Context, netip.AddrPort) contact.Route
 	Machine  *packages.Machine
 	Programs process.Runner
-	// AroundPoll is poll.Config.Around.
-	AroundPoll func(req *api.PollRequest, resp *api.PollResponse, send func() error) error
 	// Logger is the root logger of the process. Settings change its level.
 	Logger hclog.Logger
 }

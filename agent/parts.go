@@ -93,7 +93,7 @@ func (a *Agent) polling(creds *pki.Credentials, p *parts) (cfg poll.Config, err 
 	client.Timeout = min(nodes.CallTimeout, a.cfg.NetworkTimeout)
 	p.onClose(client.Close)
 	return poll.Config{
-		Membership: member, Clock: clk, Credentials: creds, Around: a.cfg.AroundPoll,
+		Membership: member, Clock: clk, Credentials: creds,
 		ID: creds.Identity().ID, Version: a.cfg.Version, Client: client, Journal: commands,
 		Limits: limits, Logger: a.log, Settings: last.Settings, StartSpread: last.StartSpread, Windows: a.cfg.Windows,
 		Save: func(l nodes.LastPoll) error { return l.Save(a.cfg.DataDir) },

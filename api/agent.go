@@ -284,8 +284,6 @@ type PollResponse struct {
 	Search uint32 `json:"search,omitempty"`
 	// Bring asks the agent to upload these files now.
 	Bring bool `json:"bring,omitempty"`
-	// MixedSite says that the agent's site has an agent that knows only the first format of deltas.
-	MixedSite bool `json:"mixed_site,omitempty"`
 	// Allowance is nil unless the agent's site has one.
 	Allowance *Allowance `json:"allowance,omitempty"`
 }

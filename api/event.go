@@ -203,6 +203,9 @@ const (
 	// EventAgentsHeld (warning) opens when a hold has kept a change waiting for health.queue.max_pending. It is
 	// resolved when the change goes on or ends, or waits for something else.
 	EventAgentsHeld EventKind = "agents_held"
+	// EventAgentsOutdated (warning) opens when agents are so old that they get nothing but their update; there is one
+	// event for the fleet. It is resolved when all of them are updated or revoked.
+	EventAgentsOutdated EventKind = "agents_outdated"
 	// EventSecurityOverdue (warning) opens when machines have lacked a security update for events.security_after, as
 	// "redflag compliance" counts it. It is resolved when a scan finds the update installed and running, or its lack
 	// is accepted.
@@ -258,7 +261,7 @@ var EventKinds = []EventKind{
 	EventRegionSilent, EventAgentsSilent, EventAgentsDegraded, EventAgentsRestarting, EventAgentsCloned, EventAgentsWithdrawn,
 	EventAgentsHeld, EventAgentsDamaged, EventSecurityOverdue, EventNodeLost, EventNodeUnhealthy, EventExpiryNear, EventExpiryDue, EventNotifierSilent,
 	EventClusterRestored, EventSecurityUnknown, EventAllowanceLow, EventAllowanceWaiting, EventSiteCopies, EventUpdatesBlocked,
-	EventFileMissing, EventServicesEnded,
+	EventFileMissing, EventServicesEnded, EventAgentsOutdated,
 }
 
 // The settings for events.

@@ -232,6 +232,10 @@ type PatchDraft struct {
 	Superseded []string `json:"superseded,omitempty"`
 	// NoFile lists updates for which no frozen source has a file: theirs is in Set.Skipped, or on a machine's own disk.
 	NoFile []string `json:"no_file,omitempty"`
+	// OldestNode is the oldest version among the nodes; empty if that is not known.
+	OldestNode string `json:"oldest_node,omitempty"`
+	// AheadOfNodes lists the updates of RedFlag's own package that are left out, because they may be newer than OldestNode.
+	AheadOfNodes []string `json:"ahead_of_nodes,omitempty"`
 	// OtherRelease lists the sources in Set that are for another release than that of some machines. With
 	// PatchDraftRequest.SameRelease they are in Set.Skipped instead.
 	OtherRelease []SkippedSource `json:"other_release,omitempty"`

@@ -12,8 +12,6 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
-	"redflag/internal/wire/protocol"
-	"redflag/internal/wire/waits"
 )
 
 // rollsOutSet publishes and describes a set, and rolls it out to one agent under its name.
@@ -72,21 +70,4 @@ func TestBlockIsShownAndItsAdviceEndsIt(t *testing.T) {
 	require.Equal(t, api.RolloutCancelled, resumed.State)
 	till.awaitCommand()
 	r.event(api.EventUpdatesBlocked, api.EventResolved)
-}
-
-func TestReleasedAgentGetsNoSetWithASourceOfAnotherRelease(t *testing.T) {
-	t.Parallel()
-	const stable, vendor = "http://deb.example.org/dists/stable/InRelease", "http://vendor.example.org/InRelease"
-	r := start(t)
-	till := r.member("till")
-	require.Nil(t, till.sends(api.Report{ID: "scan", State: api.StateSucceeded, At: time.Now(), Inventory: &api.Inventory{
-		At: time.Now(), Manager: "apt", OS: api.OSFacts{ID: "debian", Version: "12"}, Indexes: []api.PackageIndex{{URL: stable}, {URL: vendor}},
-	}}))
-	r.rollsOutSet("mixed", till.id, api.PatchSet{Indexes: []api.FrozenIndex{
-		{Content: api.Content{Origins: []string{stable}}, Releases: []string{"debian 13"}},
-		{Content: api.Content{Origins: []string{vendor}}, Releases: []string{"debian 12", "debian 13"}},
-	}})
-	require.Empty(t, till.poll(api.PollRequest{Activity: api.ActivityIdle, Protocol: protocol.Calendars}).Commands)
-	require.Equal(t, waits.Unsupported, r.show("mixed:till").Wait.Code)
-	require.Len(t, till.poll(api.PollRequest{Activity: api.ActivityIdle, Protocol: protocol.Releases}).Commands, 1)
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -13,6 +14,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/testing/testwait"
+	"redflag/internal/wire/protocol"
 	"redflag/node/mesh"
 	"redflag/trust/pki"
 )
@@ -35,6 +37,7 @@ func (r *running) dialling(id string) (poll func(api.PollRequest) api.PollRespon
 	client := &api.Client{Servers: []string{"https://" + r.mesh}, HTTP: &http.Client{Transport: tr}}
 	return func(req api.PollRequest) (resp api.PollResponse) {
 		r.t.Helper()
+		req.Protocol = cmp.Or(req.Protocol, protocol.Current)
 		require.NoError(r.t, client.Do(r.t.Context(), http.MethodPost, "/v1/agents/"+id+"/poll", req, &resp))
 		return resp
 	}, conns

@@ -10,6 +10,7 @@ import (
 	"redflag/api"
 	"redflag/internal/testing/testport"
 	"redflag/internal/testing/tier"
+	"redflag/internal/wire/protocol"
 	"redflag/node/commandarchive"
 	"redflag/node/web"
 )
@@ -25,7 +26,7 @@ func (r *running) again() *running {
 }
 
 // A node without a vote and two agents are cut off for three days. The two sides run in turn, so neither reaches
-// the other. a1 is of this version, a2 of the last.
+// the other.
 func TestThreeDaysCutOff(t *testing.T) {
 	t.Parallel()
 	tier.CI(t, "a node that starts without a leader holds polls for ten seconds")
@@ -34,13 +35,13 @@ func TestThreeDaysCutOff(t *testing.T) {
 	// The agents poll only when the test does it for them. node/events tests that a cut hides their silence.
 	shore.set(map[api.SettingKey]string{api.SettingPollIdle: "1s", api.SettingNodeLostAfter: "5s", api.SettingSilentAfter: "1000h"})
 	ship := shore.join("n2", func(c *Config) { nonVoter(c); c.MeshListen = testport.Addr(t) })
-	paths := map[string]string{"a1": "/v1/agents/a1/poll?" + api.QueryAnnounces, "a2": "/v1/agents/a2/poll"}
 	agents := []*member{ship.member("a1"), ship.member("a2")}
 	poll := func(m *member, req api.PollRequest) (resp api.PollResponse) {
+		req.Protocol = protocol.Current
 		require.True(t, eventually(func() bool {
 			time.Sleep(pollPause)
 			resp = api.PollResponse{}
-			return m.client.Do(t.Context(), http.MethodPost, paths[m.id], req, &resp) == nil
+			return m.client.Do(t.Context(), http.MethodPost, "/v1/agents/"+m.id+"/poll", req, &resp) == nil
 		}), "%s gets no answer", m.id)
 		return resp
 	}
@@ -64,8 +65,8 @@ func TestThreeDaysCutOff(t *testing.T) {
 	shore.stop()
 	ship = ship.again()
 	require.ErrorContains(t, ship.operator.Do(t.Context(), http.MethodPost, "/v1/commands/held:a1/cancel", nil, nil), "so it cannot make changes")
-	err := agents[1].client.Do(t.Context(), http.MethodPost, paths["a2"], requests["a2"], nil)
-	require.Equal(t, api.CodeUnavailable, api.CodeOf(err), "an agent of the last version looks for another node first")
+	err := agents[1].client.Do(t.Context(), http.MethodPost, "/v1/agents/a2/poll", api.PollRequest{}, nil)
+	require.Equal(t, api.CodeUnavailable, api.CodeOf(err), "an agent that does not announce looks for another node")
 	for _, m := range agents {
 		resp := poll(m, requests[m.id])
 		require.True(t, resp.CutOff)

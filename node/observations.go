@@ -63,7 +63,7 @@ func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 	n.images.OnLayers(n.deltas.PrepareLayer)
 	n.patchsets = patchsets.New(patchsets.Config{
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Payloads: n.payloads, Mirror: n.mirror, Advisories: fixes,
-		Installed: n.inventory.Newest, OnApproval: n.deltas.Prepare, Earlier: n.sites.Earlier, Visible: n.metadata.Visible, Logger: n.log,
+		Installed: n.inventory.Newest, OnApproval: n.deltas.Prepare, Visible: n.metadata.Visible, Logger: n.log,
 	})
 	n.mirror.Pin(n.patchsets, n.images)
 	n.search.Keep(n.payloads, n.patchsets, n.images)
@@ -74,7 +74,7 @@ func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 	}
 	n.estimates = &estimates.Estimates{
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Metadata: n.metadata, PatchSets: n.patchsets, Images: n.images, Deltas: n.deltas,
-		Sites: n.sites.All, Installed: n.inventory.Each, FormOf: n.sites.FormOf, Mixed: n.sites.Mixed, Preview: n.rollouts.Preview,
+		Sites: n.sites.All, Installed: n.inventory.Each, FormOf: n.sites.FormOf, Preview: n.rollouts.Preview,
 	}
 	n.files = &files.Files{Replica: n.replica, Estimates: n.estimates, Payloads: n.payloads, Mirror: n.mirror, Images: n.images}
 	n.rollouts.DataCaps, n.rollouts.PatchSet, n.rollouts.Installed = n.estimates.DataCaps, n.patchsets.Approved, n.inventory.Each

@@ -57,7 +57,7 @@ var parameters = map[string]string{
 	"path":        "the path from which the caller has reported the policy",
 	"select":      "all, region:NAME, label:KEY=VALUE or agent:ID; may be repeated",
 	"sha256":      "SHA-256 of a payload, in hex",
-	"sha512":      "true to include repositories with SHA-512 checksums",
+	"sha512":      "has no effect: repositories with SHA-512 checksums are always included",
 	"hash":        "info hash of a payload, in hex",
 	"since":       "only items since this time",
 	"state":       "state of commands; for events: open, acknowledged, unresolved or resolved",

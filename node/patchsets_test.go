@@ -20,7 +20,6 @@ import (
 
 	"redflag/api"
 	"redflag/internal/testing/tier"
-	"redflag/internal/wire/protocol"
 )
 
 // packageSource serves one file at every path. Until open is called it refuses all requests.
@@ -135,8 +134,7 @@ func TestPatchSetFindsAFileThatOneNodeHas(t *testing.T) {
 	require.NoError(t, keeper.node.mirror.Keep(t.Context(), c))
 }
 
-// A CLI up to 1fa3513 fails on a draft with such a source.
-func TestDraftHasSHA512OnlyOnRequest(t *testing.T) {
+func TestDraftHasSourcesWithSHA512(t *testing.T) {
 	t.Parallel()
 	list, files := []byte(`<metadata packages="0"/>`), fstest.MapFS{}
 	for kind, sum := range map[string]any{"sha256": sha256.Sum256(list), "sha512": sha512.Sum512(list)} {
@@ -162,12 +160,8 @@ func TestDraftHasSHA512OnlyOnRequest(t *testing.T) {
 		}))
 		return d.Set
 	}
-	require.Contains(t, fmt.Sprint(draft("d1", "?sha512=true").Skipped), "upgrade that agent")
-	m.poll(api.PollRequest{Activity: api.ActivityIdle, Link: &api.Link{Meter: api.LinkMeter{Epoch: 1}}})
+	require.Len(t, draft("d1", "").Indexes, 2)
 	require.Len(t, draft("d2", "?sha512=true").Indexes, 2)
-	released := draft("d3", "")
-	require.Len(t, released.Indexes, 1)
-	require.Contains(t, fmt.Sprint(released.Skipped), "upgrade the CLI")
 }
 
 func TestNoSafetyNetIsKnownForEachMachine(t *testing.T) {
@@ -178,16 +172,6 @@ func TestNoSafetyNetIsKnownForEachMachine(t *testing.T) {
 	}
 	got := r.node.presence.NoSafetyNet(t.Context(), api.Selector{Agents: []string{"a1", "a2", "a3"}})
 	require.Equal(t, map[string][]string{"LVM": {"a1", "a3"}, "passphrase": {"a3"}}, got)
-}
-
-func TestAgentWithoutTrialBootsHasNoSafetyNet(t *testing.T) {
-	t.Parallel()
-	r := start(t)
-	for id, number := range map[string]int{"old": protocol.Calendars, "new": protocol.Releases} {
-		r.member(id).poll(api.PollRequest{Protocol: number, Readiness: &api.Readiness{PackageLock: new(false)}})
-	}
-	want := map[string][]string{"a new kernel gets no trial boot: the agent is too old for that; upgrade the agent": {"old"}}
-	require.Equal(t, want, r.node.presence.NoSafetyNet(t.Context(), api.Selector{All: true}))
 }
 
 func TestNodeKnowsWhichMachinesMayNotPatch(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/base/telemetry"
+	"redflag/internal/wire/protocol"
 )
 
 // BenchmarkPoll measures the polls of 64 agents over connections that are kept, with both ends in
@@ -41,17 +42,17 @@ func BenchmarkPoll(b *testing.B) {
 	}
 	b.Run("idle", func(b *testing.B) {
 		for b.Loop() {
-			all(b, func(string) api.PollRequest { return api.PollRequest{} })
+			all(b, func(string) api.PollRequest { return api.PollRequest{Protocol: protocol.Current} })
 		}
 	})
 	b.Run("rollout", func(b *testing.B) {
 		for b.Loop() {
 			id := fmt.Sprintf("r%d", time.Now().UnixNano())
 			r.order(id, api.Plan{}, ids...)
-			all(b, func(string) api.PollRequest { return api.PollRequest{} })
+			all(b, func(string) api.PollRequest { return api.PollRequest{Protocol: protocol.Current} })
 			for _, s := range []api.State{api.StateRunning, api.StateSucceeded} {
 				all(b, func(agent string) api.PollRequest {
-					return api.PollRequest{Reports: []api.Report{{ID: string(s), CommandID: api.CommandID(id, agent), State: s, At: time.Now()}}}
+					return api.PollRequest{Protocol: protocol.Current, Reports: []api.Report{{ID: string(s), CommandID: api.CommandID(id, agent), State: s, At: time.Now()}}}
 				})
 			}
 			done, _ := r.node.replica.State().Rollout(id)

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/testing/testwait"
+	"redflag/internal/wire/protocol"
 	"redflag/node/replica"
 	"redflag/trust/pki"
 )
@@ -37,6 +39,7 @@ func (r *running) member(id string) *member {
 
 func (m *member) poll(req api.PollRequest) (resp api.PollResponse) {
 	m.t.Helper()
+	req.Protocol = cmp.Or(req.Protocol, protocol.Current)
 	require.NoError(m.t, m.client.Do(m.t.Context(), http.MethodPost, "/v1/agents/"+m.id+"/poll", req, &resp))
 	return resp
 }

@@ -68,7 +68,7 @@ func TestUpgradeHasNoRollbackAndWaitsForACurrentAgent(t *testing.T) {
 	err := r.operator.Do(t.Context(), http.MethodPost, "/v1/rollouts/next/rollback", api.RollbackRequest{ID: "back"}, nil)
 	require.ErrorContains(t, err, "no rollback")
 
-	require.Empty(t, till.poll(api.PollRequest{Activity: api.ActivityIdle, Protocol: protocol.Calendars}).Commands)
+	require.Empty(t, till.poll(api.PollRequest{Activity: api.ActivityIdle, Protocol: protocol.AllCommands - 1}).Commands)
 	require.Equal(t, waits.Unsupported, r.show("next:till").Wait.Code)
-	require.Len(t, till.poll(api.PollRequest{Activity: api.ActivityIdle, Protocol: protocol.Releases}).Commands, 1, "the refusal has aborted nothing")
+	require.Len(t, till.poll(api.PollRequest{Activity: api.ActivityIdle, Protocol: protocol.AllCommands}).Commands, 1, "the refusal has aborted nothing")
 }

@@ -169,7 +169,7 @@ func (c *conn) Have(piece uint32) bool {
 	case c.peer.Near:
 		d.NeighbourHas(c.peer.ID, int(piece))
 	case c.isForeignNode():
-	// A node of an old version has no site extension. Its pieces are never hidden, because it offers each piece to
+	// The pieces of a node that has not named the site extension are never hidden, because it offers each piece to
 	// only one agent.
 	case d.Active() && (!c.peer.Node || c.siteNumber.Load() != 0):
 		d.Add(c, int(piece))

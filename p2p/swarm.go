@@ -72,8 +72,6 @@ type Config struct {
 	// Listed, if not nil, reports whether trackers list this machine as a seed even without announces. While they
 	// do, a complete payload is announced only when peers connect. It must not block.
 	Listed func() bool
-	// Relisted is notified when the result of Listed may have changed. It is nil if that never happens.
-	Relisted *backoff.Signal
 	// Pace, if not nil, slows down announces. It is called after each announce of a download that is connected to a
 	// node, and the next announce waits until the returned function reports false. Neither may block.
 	Pace func() (tooSoon func() bool)

@@ -61,8 +61,6 @@ type Config struct {
 	Logs     *Logs      // nil if the log stays on this machine
 	Link     *link.Link // optional
 	Settings api.AgentSettings
-	// Around lets a test change each poll and its reply, as an agent of another version would; optional.
-	Around func(req *api.PollRequest, resp *api.PollResponse, send func() error) error
 	// StartSpread comes from the last poll before this start.
 	StartSpread api.Duration
 	// Save writes what the agent needs from the last poll at its next start.
@@ -292,7 +290,7 @@ func (p *Poller) poll(ctx context.Context) (time.Duration, error) {
 			return 0, err
 		}
 	}
-	if err := p.sendPoll(ctx, req, &resp); err != nil {
+	if err := p.Exchange(ctx, req, &resp); err != nil {
 		// The certificate is not valid yet. Either the clock of the node that issued it
 		// was ahead, or this machine's clock is behind. The second case would repeat at
 		// every poll, hence the limit.
@@ -357,13 +355,6 @@ func (p *Poller) untilOwnWindow(wait time.Duration) time.Duration {
 		return min(wait, backoff.Until(now, wait, open)+rand.N(openingSpread))
 	}
 	return wait
-}
-
-func (p *Poller) sendPoll(ctx context.Context, req *api.PollRequest, resp *api.PollResponse) error {
-	if p.cfg.Around == nil {
-		return p.Exchange(ctx, req, resp)
-	}
-	return p.cfg.Around(req, resp, func() error { return p.Exchange(ctx, req, resp) })
 }
 
 // Exchange tries the nodes in order until one answers. It treats a node that is too old, or whose clock is wrong,

@@ -110,7 +110,6 @@ func (m *Machine) start() {
 	require.NoError(m.fleet.T, os.WriteFile(m.Config.BootIDFile, fmt.Append(nil, len(m.Record().Starts)), 0o600))
 	b, cfg := &boot{Machine: m, dead: make(chan struct{})}, m.Config
 	cfg.Programs = b.run
-	cfg.AroundPoll = m.aroundPoll
 	if cfg.Sockets == nil {
 		cfg.Sockets = port{m.Host, m}
 	}

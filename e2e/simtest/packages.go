@@ -145,7 +145,7 @@ func (m *manager) Prepare(ctx context.Context, job *patchset.Job, _ io.Writer) (
 		available := job.Back || (offered && Package{p.Name, p.Version}.OS() == r.Source)
 		switch c := (api.PackageChange{Name: p.Name, Arch: arch, Installed: r.Packages[p.Name], Version: p.Version}); {
 		case c.Installed == c.Version || c.Installed == "" || !available:
-		case job.Excludes(c) && Older(c.Installed, c.Version) && !r.Earlier:
+		case job.Excludes(c) && Older(c.Installed, c.Version):
 			plan.KeepExcluded(c)
 		case slices.Contains(r.Pinned, c.Name):
 			plan.KeepBack(c, api.KeptHold, "it is on hold")

@@ -29,8 +29,6 @@ type Record struct {
 	OS, Source OS
 	// Edited is when a person last changed its packages.
 	Edited time.Time
-	// Earlier means that its agent speaks an earlier protocol.
-	Earlier bool
 }
 
 // Change is one install on a machine, or one rollback by command.

@@ -150,7 +150,6 @@ func (j *judge) reasonOf(d api.Desired) string {
 var (
 	namesBrokenMachine = regexp.MustCompile(`([\w-]+) of site \S+ (?:has failed|is lost|was lost)`)
 	namesBlock         = regexp.MustCompile(`(\S+) (\S+) is blocked, because rollout (\S+)`)
-	namesExclusion     = regexp.MustCompile(`too old to leave out (\S+) (\S+), which is excluded`)
 	namesStop          = regexp.MustCompile(`rollout (?:\S+ )?(?:is|was) (?:paused|halted|aborted|cancelled)`)
 )
 
@@ -171,11 +170,6 @@ func (j *judge) isTrue(m *machine, d *api.Desired, reason string) bool {
 		return o.stoppedAt(now) != nil && slices.Contains(o.release.Packages, simtest.Package{Name: block[1], Version: block[2]})
 	case strings.Contains(reason, "rolled") && j.tookBack(j.orderOf(d.Rollout), m):
 		return true
-	case namesExclusion.MatchString(reason):
-		named := namesExclusion.FindStringSubmatch(reason)
-		return m.Earlier && j.mayKeepBack(m, simtest.Package{Name: named[1], Version: named[2]}, now)
-	case strings.Contains(reason, "another release"):
-		return m.Earlier && m.Source != m.OS
 	case strings.Contains(reason, placeTaken):
 		return slices.ContainsFunc(j.commands, func(c api.Command) bool {
 			other := c.Artifact == d.Artifact && c.Version == d.Version && c.Waiting != "" && !strings.Contains(c.Waiting, placeTaken)

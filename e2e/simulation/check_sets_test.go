@@ -102,7 +102,7 @@ func (j *judge) checkStandIn(c *change) {
 	if len(o.waves[0].Labels) > 0 && j.canary(o, c.on) {
 		return
 	}
-	if j.repairs(c) || j.provedByEarlier(o, c.Began) {
+	if j.repairs(c) {
 		return
 	}
 	for _, p := range c.Packages {
@@ -118,13 +118,6 @@ func (j *judge) checkStandIn(c *change) {
 			}
 		}
 	}
-}
-
-// provedByEarlier reports whether an earlier agent has proved an order by a time. It cannot say which versions, so all count.
-func (j *judge) provedByEarlier(o *order, at time.Time) bool {
-	return slices.ContainsFunc(j.machines, func(m *machine) bool {
-		return m.Earlier && slices.ContainsFunc(m.changes, func(c *change) bool { return c.proves(o, at) })
-	})
 }
 
 // checkRestarts requires a change of packages before each restart.

@@ -29,24 +29,23 @@ func (s *story) requireCommand(machine string, state api.State, phase api.Phase,
 func TestEarlyDownloadInstallsOnlyWithANodeInItsWindow(t *testing.T) {
 	withShops(t, func(s *story) {
 		t := s.T
-		s.playAll("machines ferry-1 shop-3", "age shop-3", "redflag settings set --label site=ferry site.monthly_limit=1GB")
+		s.playAll("machines ferry-1", "redflag settings set --label site=ferry site.monthly_limit=1GB")
 		s.patchesEarly("soak=1h timeout=1h")
 		s.playAll("at 01:00")
 		s.requireVersions("2", "1", "lab-1")
 		s.requireCommand("ferry-1", api.StatePending, "", "wave")
 
 		s.playAll("at 03:00", "cut shop-2", "at 04:50")
-		s.requireVersions("1", "1", "shop-1", "shop-2", "shop-3", "ferry-1")
+		s.requireVersions("1", "1", "shop-1", "shop-2", "ferry-1")
 		s.requireCommand("shop-1", api.StateRunning, api.PhaseWaiting, "window")
 		s.requireCommand("ferry-1", api.StateRunning, api.PhaseWaiting, "window")
-		s.requireCommand("shop-3", api.StatePending, "", "window")
 		r := get[api.Rollout](&s.operator, "/v1/rollouts/"+earlySet)
 		require.Equal(t, []int{3, 1, 0, 0}, []int{r.Ready, r.Offline, r.Lost, r.Failures()})
 		require.Equal(t, api.ConditionScheduled, s.conditionOf("shop-1").Code)
-		require.Regexp(t, "ready to change: 3 of 5.*\n.*maintenance window.*not before Mon 2035-01-01 05:00", must(s.play("redflag rollout show LAST")))
+		require.Regexp(t, "ready to change: 3 of 4.*\n.*maintenance window.*not before Mon 2035-01-01 05:00", must(s.play("redflag rollout show LAST")))
 
 		s.playAll("at 06:30")
-		s.requireVersions("2", "1", "shop-1", "shop-3", "ferry-1")
+		s.requireVersions("2", "1", "shop-1", "ferry-1")
 		s.playAll("connect shop-2", "at 07:30")
 		s.requireVersions("1", "1", "shop-2")
 		s.playAll(`redflag settings set "maintenance.windows=daily 08:00-09:00"`, "at 08:30")

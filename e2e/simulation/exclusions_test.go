@@ -31,14 +31,12 @@ func (s *story) requireVersions(curl, sudo string, machines ...string) {
 	}
 }
 
-// The set is signed and downloaded before the exclusion. The agent of shop-2 cannot leave a package out.
+// The set is signed and downloaded before the exclusion.
 func TestExclusionBindsASignedSetAndItsCatchUp(t *testing.T) {
 	withShops(t, func(s *story) {
 		t := s.T
-		s.playAll("age shop-2", "offer curl=2 sudo=2", `policy weekly "when=monday 00:00-01:00" "window=daily 03:00-09:00" fetch-ahead=true`, "at 02:10")
-		said := must(s.play("redflag patches exclude curl --to site=shop --reason scale"))
-		require.Contains(t, said, "too old to leave a package out of a set on shop-2")
-		s.playAll("at 05:30")
+		s.playAll("offer curl=2 sudo=2", `policy weekly "when=monday 00:00-01:00" "window=daily 03:00-09:00" fetch-ahead=true`, "at 02:10")
+		s.playAll("redflag patches exclude curl --to site=shop --reason scale", "at 05:30")
 		s.requireVersions("2", "2", "lab-1")
 		s.requireVersions("1", "2", "shop-1", "shop-2")
 

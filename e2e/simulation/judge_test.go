@@ -168,12 +168,12 @@ func (j *judge) heard(m *machine, since, at time.Time) bool {
 	return j.linked(m, at.Add(-gap), at)
 }
 
-// heardOfStop is heard for a stop, which a node passes on even while it is cut off. Earlier agents ignore that.
+// heardOfStop is heard for a stop, which a node passes on even while it is cut off.
 func (j *judge) heardOfStop(m *machine, since, at time.Time) bool {
 	if j.heard(m, since, at) {
 		return true
 	}
-	if m.site != simtest.Ship || m.Earlier {
+	if m.site != simtest.Ship {
 		return false
 	}
 	from, to := since.Add(-rejoin), since.Add(grace)

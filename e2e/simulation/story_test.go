@@ -55,7 +55,6 @@ var steps = map[string]action{
 	"cut":      simply(func(m *simtest.Machine) { m.Cut(true) }),
 	"unplug":   simply((*simtest.Machine).Unplug),
 	"connect":  simply(func(m *simtest.Machine) { m.Cut(false) }),
-	"age":      simply((*simtest.Machine).Age),
 	"drift":    simply((*simtest.Machine).Drift),
 	"upgrade":  simply((*simtest.Machine).Upgrade),
 	"wipe":     each(func(s *story, m *simtest.Machine) error { return s.setUp(m, m.Config.Labels) }),

@@ -153,12 +153,9 @@ func (a *agent) poll(ctx context.Context) (seen exchange, err error) {
 
 func (a *agent) request() *api.PollRequest {
 	req := &api.PollRequest{
-		AgentVersion: "fleet", Activity: api.ActivityIdle, LastIndex: a.index, SettingsVersion: a.settings, Trust: a.trust,
+		Protocol: protocol.Current, AgentVersion: "fleet", Activity: api.ActivityIdle, LastIndex: a.index, SettingsVersion: a.settings, Trust: a.trust,
 		Installed: a.installed, Reports: a.outbox[:min(len(a.outbox), api.MaxReports)],
 		Link: &api.Link{Router: a.link.site(), Meter: a.link.meter.Read()},
-	}
-	if a.scanner.kind != nil { // older agents would not get every patch set
-		req.Protocol = protocol.Current
 	}
 	for _, j := range a.runs {
 		req.Activity = api.ActivityInstalling

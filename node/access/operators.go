@@ -42,7 +42,6 @@ func (g *Guard) Whoami(r *http.Request) (any, error) {
 
 // CreateOperator creates an operator with the public key in the request.
 func (g *Guard) CreateOperator(r *http.Request, req api.CreateOperatorRequest) (any, error) {
-	key := g.withoutKey(r, &req)
 	if err := req.Validate(); err != nil {
 		return nil, err
 	}
@@ -54,9 +53,6 @@ func (g *Guard) CreateOperator(r *http.Request, req api.CreateOperatorRequest) (
 	telemetry.For(r.Context(), g.log).Info("operator created", "operator", op.ID, "role", string(op.Role))
 	if op.TakenOver {
 		web.Warn(r.Context(), op.ID+" now ends when "+op.Person+" is revoked; to avoid that, let an admin with a key file renew it")
-	}
-	if key != nil {
-		return api.CreateOperatorResponse{Operator: op.Operator, Token: key.APIToken()}, nil
 	}
 	if req.Scope != nil {
 		web.Warn(r.Context(), append(g.replica.Unknown(r.Context(), *req.Scope), OpenLabels(g.replica.State().Tokens(), req.Scope)...)...)

@@ -134,7 +134,7 @@ func (ag *Agents) addScans(agents []api.Agent) {
 	}
 }
 
-// blindness returns Inventory.Blind, also for an old scan, and for an earlier agent that does not set it.
+// blindness returns Inventory.Blind, also for a scan that is old or does not set it.
 func blindness(inv *api.Inventory) api.Caveat {
 	if inv.Unknown() { // Problem says so
 		return api.Caveat{}

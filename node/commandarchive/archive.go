@@ -45,7 +45,7 @@ type Archive struct {
 
 	mu     sync.Mutex // held by the writer
 	cursor string
-	old    *segments // files of earlier versions that are not imported yet
+	old    *segments // stored files of JSON lines that are not imported yet
 	fits   int64     // the limit that the files are known to meet; 0 for none
 }
 
@@ -71,7 +71,7 @@ func Open(ctx context.Context, dir string, log hclog.Logger) (*Archive, error) {
 }
 
 // load finds the last record. If the database is empty, it is in the newest segment
-// of an earlier version.
+// that is not imported yet.
 func (a *Archive) load(ctx context.Context, dir string) (err error) {
 	if a.old, err = findSegments(dir); err != nil {
 		return err
@@ -104,8 +104,8 @@ func (a *Archive) Cursor() string {
 
 // Append adds records, which are on disk when it returns. Records that it has already
 // are ignored. It then deletes the oldest ones until the archive has at most limit
-// bytes. Call it regularly, even without records: each call also imports a part of an
-// archive of an earlier version.
+// bytes. Call it regularly, even without records: each call also imports a part of the
+// stored segments.
 func (a *Archive) Append(ctx context.Context, records []Record, limit int64) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()

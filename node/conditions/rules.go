@@ -42,6 +42,7 @@ var rules = []func(*facts) verdict{
 	damagedByChange,
 	silent,
 	unableToWork,
+	outdatedAgent,
 	alwaysOffInWindow,
 	overdue,
 	withoutPlan,
@@ -110,6 +111,19 @@ func unableToWork(f *facts) verdict {
 		}
 	}
 	return verdict{}
+}
+
+// outdatedAgent comes before all rules that read scans, because the last scan that counts may be from long ago.
+func outdatedAgent(f *facts) verdict {
+	e := f.event(api.EventAgentsOutdated)
+	if e == nil {
+		return verdict{}
+	}
+	code, cause := api.ConditionUnknown, "its agent is too old, so it gets nothing but its update, and its scans do not count"
+	if f.Overdue {
+		code, cause = api.ConditionOverdue, missingWords(f.Missing)+"; "+cause
+	}
+	return ofEvent(code, e, cause, "update the agent: redflag agents update --version VERSION --to agent:"+f.id)
 }
 
 func alwaysOffInWindow(f *facts) verdict {

@@ -21,7 +21,6 @@ import (
 	"redflag/internal/deltas/archives"
 	"redflag/internal/deltas/deltaproto"
 	"redflag/internal/deltas/pkgbase"
-	"redflag/internal/deltas/rebuild"
 	"redflag/node/access"
 	"redflag/node/mirror"
 	"redflag/node/nodes"
@@ -186,17 +185,9 @@ func (d *Deltas) answer(ctx context.Context, req deltaproto.Request) (any, error
 
 // relay asks this node's supplier for a delta. The mirror fetches it from there once a machine has paid for it.
 func (d *Deltas) relay(ctx context.Context, req *deltaproto.Request) (a deltaproto.Answer, err error) {
-	if req.Version < rebuild.VersionProbes && !req.Unpacked { // the neighbours of an earlier agent would fetch the whole layer too
-		return a, mirror.ErrNoSupplier
-	}
 	asking, cancel := context.WithTimeout(ctx, deltaproto.HoldTime+requestWait)
 	defer cancel()
 	err = d.cfg.Mirror.Relay(asking, req.Result.SHA256, deltaproto.Path, req, &a)
-	if api.CodeOf(err) == api.CodeInvalid && req.Form != "" { // a supplier of 1.0.0 refuses fields that it does not know
-		plain := *req
-		plain.Form = ""
-		return d.relay(ctx, &plain)
-	}
 	if code := api.CodeOf(err); err != nil && (asking.Err() != nil || code == api.CodeUnavailable || code == api.CodeIndeterminate) {
 		return deltaproto.Answer{Outcome: deltaproto.Pending}, nil // after an error the machine would pay for the whole file
 	}

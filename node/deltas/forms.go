@@ -14,7 +14,7 @@ func formOf(req *deltaproto.Request) deltaproto.Form {
 	return req.Form.Known()
 }
 
-// optionsOf returns how the delta for a request is made. In the form Quick it is the one that agents of 1.0.0 get.
+// optionsOf returns how the delta for a request is made.
 func optionsOf(req *deltaproto.Request) rebuild.Options {
 	if form := formOf(req); form.IsCompact() {
 		return rebuild.Options{

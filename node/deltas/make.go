@@ -177,7 +177,7 @@ func (d *Deltas) write(ctx context.Context, req *deltaproto.Request, base api.Co
 	if r.Outcome = outcomeOf(req, &made, size, to.Size); err != nil || r.Outcome != deltaproto.Ready {
 		return r, err
 	}
-	r.Needs, r.forAll = made.Needs, made.Version < rebuild.VersionProbes
+	r.Needs = made.Needs
 	if req.Version >= rebuild.VersionProbes {
 		r.Probes = made.Probes
 	}

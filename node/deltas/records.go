@@ -29,8 +29,6 @@ type record struct {
 	FailedOn []string `json:"failed_on,omitempty"`
 	// ClosedUpTo is set if the result has the image of a kernel, which a form with more memory than this one may open.
 	ClosedUpTo deltaproto.Form `json:"closed_up_to,omitempty"`
-	// forAll says that agents of every version can apply the delta.
-	forAll bool
 }
 
 // keyOf returns the name of the record for a request. Agents that can do more have records of their own, so no node, not
@@ -90,17 +88,8 @@ func (rs records) find(req *deltaproto.Request) (record, bool) {
 
 func (rs records) put(key string, r record) error { return durable.WriteJSON(rs.path(key), r) }
 
-// add stores the outcome of a request. If the delta suits earlier agents too, it is not made again for them.
-func (rs records) add(req *deltaproto.Request, r record) error {
-	if err := rs.put(r.key(req), r); err != nil || !r.forAll {
-		return err
-	}
-	if _, ok := rs.get(req.Key()); ok { // it may have failures
-		return nil
-	}
-	r.Probes = nil
-	return rs.put(req.Key(), r)
-}
+// add stores the outcome of a request.
+func (rs records) add(req *deltaproto.Request, r record) error { return rs.put(r.key(req), r) }
 
 // expire removes old records.
 func (rs records) expire() {

@@ -42,9 +42,8 @@ type Estimates struct {
 	Sites func(context.Context) []api.SiteDetail
 	// Installed calls each with the packages of the selected machines.
 	Installed func(selected func(agent string) bool, each func(*api.Package))
-	// FormOf and Mixed are those of sites.Sites.
+	// FormOf is that of sites.Sites.
 	FormOf func(agent string) deltaproto.Form
-	Mixed  func(agent string) bool
 	// Preview adds the times and the warnings of a rollout to its price, or returns its refusal. limited is that of Allowances.
 	Preview func(_ context.Context, req api.CreateRolloutRequest, limited bool, estimate *api.Price) error
 }
@@ -190,10 +189,6 @@ func (p *Estimates) estimate(ctx context.Context, o *order) api.Price {
 	wg.Wait()
 	for id, m := range machines { // Sites has brought the reports of the other nodes
 		m.form = p.FormOf(id)
-		m.mixed = p.Mixed(id)
-	}
-	if o.set != nil {
-		oldBases{p.Replica.State().EachScan, p.Installed, p.PatchSets.Installed}.dropUnpaired(machines, o.set)
 	}
 	var spending []api.SitePrice
 	v := view.Of(ctx, p.Replica)

@@ -298,6 +298,4 @@ func TestEachSitePaysForItsForm(t *testing.T) {
 	all.needPayload(&both, "app")
 	require.EqualValues(t, 1.3*mb, all.in(api.Site{Rate: 1e6}, install()).Bytes)
 	require.EqualValues(t, 2.6*mb, all.in(api.Site{Rate: 1e9}, install()).Bytes, "on a fast link")
-	all["a"].mixed = true
-	require.EqualValues(t, 2.6*mb, all.in(api.Site{Rate: 1e6}, install()).Bytes, "beside an earlier agent")
 }

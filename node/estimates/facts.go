@@ -24,8 +24,8 @@ type question struct {
 
 type facts struct {
 	Polls  map[string]lastPoll `json:"polls,omitempty"`  // by agent
-	Deltas []int64             `json:"deltas,omitempty"` // the size for each step, or 0
-	// Forms has the sizes for each step. Nodes up to 1.0.0 know only Deltas.
+	Deltas []int64             `json:"deltas,omitempty"` // one for each step; nodes at state.Floor count the steps by it
+	// Forms has the sizes for each step.
 	Forms []deltas.FormSizes `json:"forms,omitempty"`
 }
 
@@ -122,12 +122,8 @@ func (p *Estimates) findDeltas(ctx context.Context, machines fleet) {
 	}
 	steps := slices.Collect(maps.Keys(sizes))
 	for _, f := range p.ask(ctx, question{Steps: steps}) {
-		for i := range min(len(steps), len(f.Deltas)) {
-			if i < len(f.Forms) {
-				sizes[steps[i]].Add(f.Forms[i])
-			} else {
-				sizes[steps[i]].Add(deltas.FormSizes{deltaproto.Quick: f.Deltas[i]})
-			}
+		for i := range min(len(steps), len(f.Forms)) {
+			sizes[steps[i]].Add(f.Forms[i])
 		}
 	}
 	for f := range files {

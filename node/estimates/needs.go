@@ -27,7 +27,6 @@ type machine struct {
 	deltas           string          // api.SettingAgentDeltas
 	limit            api.Rate        // api.SettingAgentDownload
 	form             deltaproto.Form // in which it requests the deltas of packages
-	mixed            bool            // deltaproto.Choice.Mixed
 	excluded         excluded.Packages
 
 	needs         []*file

@@ -178,7 +178,7 @@ func withCopies(shared int64, machines []*machine, site *api.Site, rate api.Rate
 func (m *machine) choice(site *api.Site, rate api.Rate) deltaproto.Choice {
 	return deltaproto.Choice{
 		Mode: m.deltas, Metered: m.metered || site.MonthlyLimit > 0 || len(site.Nodes) > 0, Speed: rate.BytesPerSecond(),
-		Mixed: m.mixed, Memory: rebuild.OwnMemory,
+		Memory: rebuild.OwnMemory,
 	}
 }
 

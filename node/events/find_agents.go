@@ -15,7 +15,7 @@ import (
 // AgentKinds lists the kinds of events that are derived from the polls of agents.
 var AgentKinds = []api.EventKind{
 	api.EventRegionSilent, api.EventAgentsSilent, api.EventAgentsDegraded, api.EventAgentsRestarting, api.EventAgentsCloned, api.EventAgentsWithdrawn,
-	api.EventAgentsHeld, api.EventAgentsDamaged,
+	api.EventAgentsHeld, api.EventAgentsDamaged, api.EventAgentsOutdated,
 }
 
 // minOutage is the minimum number of silent agents for a mostly silent region to count as an outage.
@@ -53,6 +53,11 @@ func (w *agentWatch) find(st *state.Machine, seen observations, cloned *roaring.
 	}
 	held := lasting(api.EventAgentsHeld)
 	held.And(roaring.Or(recorded[api.EventAgentsHeld], w.held.exceeded(st, held, now, func(api.Settings) time.Duration { return patience(st) })))
+	// The poll from before an update stays at a node that the agent has left, so only punctual polls count.
+	outdated := roaring.Or(roaring.And(recorded[api.EventAgentsOutdated], absent), seen.union(func(o *Observation) *roaring.Bitmap {
+		return roaring.And(decode(o.Problems[api.EventAgentsOutdated]), decode(o.Punctual))
+	}))
+	outdated.And(st.EnrolledAgents())
 
 	regions := st.EnrolledByRegion()
 	return slices.Concat(
@@ -65,7 +70,16 @@ func (w *agentWatch) find(st *state.Machine, seen observations, cloned *roaring.
 		byRegion(regions, api.EventAgentsWithdrawn, withdrawn),
 		byRegion(regions, api.EventAgentsHeld, held),
 		byRegion(regions, api.EventAgentsDamaged, lasting(api.EventAgentsDamaged)),
+		ofFleet(api.EventAgentsOutdated, outdated),
 	)
+}
+
+// ofFleet returns one finding for all regions, if there are agents.
+func ofFleet(kind api.EventKind, agents *roaring.Bitmap) []state.Finding {
+	if agents.IsEmpty() {
+		return nil
+	}
+	return []state.Finding{about(finding(kind, "fleet", api.SeverityWarning), agents)}
 }
 
 // recordedAgents returns the agents of the unresolved events, for each of AgentKinds.

@@ -159,8 +159,8 @@ func policyMachines(st *state.Machine, report *api.PolicyReport) string {
 	return nameMachines(firstMachines(st, machines), int(machines.GetCardinality())) + " may miss scheduled updates: "
 }
 
-// withWayOut adds what to do if the policy or its timer is gone, unless the advice has an alternative already. A timer
-// up to 1.1.0 does not tell the cluster of a removed file, and has left no text that the setup could offer.
+// withWayOut adds what to do if the policy or its timer is gone, unless the advice has an alternative already. A stored
+// report without a computer has no text that the setup could offer, and its timer may not have told of a removed file.
 func withWayOut(advice string, kind api.EventKind, report *api.PolicyReport) string {
 	switch {
 	case strings.Contains(advice, "; "):

@@ -50,7 +50,7 @@ var stuckWords = map[api.WaitCode]wording{
 	waits.Disk:        {"{who}no room on the disk, so {rollout} waits", "free some disk space there" + abortRollout},
 	waits.Degraded:    {"{who}the disk is full or read-only (degraded), so {rollout} waits", "free some disk space there, or make the disk writable" + abortRollout},
 	waits.Missing:     {"{who}{rollout} waits for a file that no node has", "see how to replace the file: redflag commands --rollout {subject}" + abortRollout},
-	waits.Unsupported: {"{who}the RedFlag agent is too old, so {rollout} waits", "upgrade the agent there" + abortRollout},
+	waits.Unsupported: {"{who}the RedFlag agent is too old or cannot follow its window, so {rollout} waits", "see what to do: redflag agents show {first}" + abortRollout},
 	waits.Never:       {"{who}{rollout} waits for machines that have no maintenance window left", "change their windows, in the setting maintenance.windows" + abortRollout},
 }
 
@@ -159,7 +159,7 @@ func (w *stuckWatch) causeOf(st *state.Machine, r *api.Rollout, all []api.Rollou
 	return w.polled[r.ID]
 }
 
-// machinesOf returns the machines that the event of a stuck rollout names. Nodes up to 1.1.0 report none.
+// machinesOf returns the machines that the event of a stuck rollout names.
 func (w *stuckWatch) machinesOf(st *state.Machine, key stuckKey) *roaring.Bitmap {
 	switch {
 	case w.machines[key] != nil:
@@ -175,7 +175,7 @@ func (w *stuckWatch) machinesOf(st *state.Machine, key stuckKey) *roaring.Bitmap
 func ofStuck(r *api.Rollout, cause api.WaitCode) state.Finding {
 	f := ofRollout(api.EventRolloutWaiting, api.SeverityWarning, r, 0, 0)
 	f.Part = string(cause)
-	if cause == stuckPaused { // nodes up to 1.0.0 know a pause by its count
+	if cause == stuckPaused { // wordsOfRollout knows a pause by its count
 		f.Count, f.Of = r.Agents, r.Agents
 	} else {
 		f.Time = r.CreatedAt

@@ -17,7 +17,7 @@ import (
 // leadOrder says which of equally urgent events stands for an incident. Other kinds come last.
 var leadOrder = []api.EventKind{
 	api.EventRolloutHalted, api.EventRolloutHarmed, api.EventRolloutFailed, api.EventRolloutFailing, api.EventUpdatesBlocked,
-	api.EventRegionSilent, api.EventNodeLost, api.EventAgentsDegraded, api.EventAgentsHeld, api.EventAllowanceWaiting, api.EventFileMissing,
+	api.EventRegionSilent, api.EventNodeLost, api.EventAgentsOutdated, api.EventAgentsDegraded, api.EventAgentsHeld, api.EventAllowanceWaiting, api.EventFileMissing,
 }
 
 // causes has, for the kind of a symptom, the kinds of event that explain it if they have all of its machines.
@@ -26,7 +26,7 @@ var causes = map[api.EventKind][]api.EventKind{
 	api.EventAgentsRestarting: {api.EventRolloutHarmed},
 	api.EventSecurityUnknown:  {api.EventRolloutFailed},
 	api.EventAgentsWithdrawn:  {api.EventRolloutFailed},
-	api.EventRolloutWaiting:   {api.EventAgentsDegraded, api.EventAgentsHeld, api.EventAllowanceWaiting},
+	api.EventRolloutWaiting:   {api.EventAgentsOutdated, api.EventAgentsDegraded, api.EventAgentsHeld, api.EventAllowanceWaiting},
 }
 
 // incidents assigns events to incidents, by the unresolved events that a reader sees.
@@ -105,22 +105,25 @@ func (in *incidents) nameOf(e *state.Event) string {
 
 // causeOf returns an unresolved event that explains e, or nil.
 func (in *incidents) causeOf(e *state.Event) *state.Event {
+	kinds := causes[e.Kind]
 	switch {
 	case e.Kind == api.EventNodeLost, e.Kind == api.EventNodeUnhealthy:
 		node, _ := in.st.Node(headOf(e))
 		return in.first(api.EventRegionSilent, func(outage *state.Event) bool { return outage.Subject == node.Region })
 	case e.Kind == api.EventRolloutWaiting && e.Part == string(waits.Missing):
 		return in.first(api.EventFileMissing, func(file *state.Event) bool { return file.Subject == e.Artifact+"/"+e.Version })
+	case e.Kind == api.EventSecurityUnknown && strings.HasSuffix(e.Subject, "/"+string(api.CaveatNoScan)):
+		kinds = []api.EventKind{api.EventAgentsOutdated}
 	case e.Kind == api.EventSecurityUnknown && !strings.HasSuffix(e.Subject, "/"+string(api.CaveatScanFailed)):
 		return nil
-	case len(causes[e.Kind]) == 0, IsAboutMissedWindows(e):
+	case len(kinds) == 0, IsAboutMissedWindows(e):
 		return nil
 	}
 	machines := decode(e.Agents)
 	hasAll := func(other *state.Event) bool {
 		return !machines.IsEmpty() && roaring.AndNot(machines, decode(other.Agents)).IsEmpty()
 	}
-	for _, kind := range causes[e.Kind] {
+	for _, kind := range kinds {
 		if cause := in.first(kind, hasAll); cause != nil {
 			return cause
 		}

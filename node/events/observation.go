@@ -10,6 +10,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/wire/protocol"
 	"redflag/internal/wire/waits"
 	"redflag/node/nodes"
 	"redflag/node/presence"
@@ -128,6 +129,9 @@ func (o *Observation) noteCommands(st *state.Machine, p *api.Presence, machines 
 }
 
 func problemsOf(st *state.Machine, p *api.Presence) (kinds []api.EventKind, returning bool) {
+	if protocol.UpdateOnly(p.Protocol) {
+		kinds = append(kinds, api.EventAgentsOutdated)
+	}
 	if p.Readiness != nil && p.Readiness.Degraded != "" {
 		kinds = append(kinds, api.EventAgentsDegraded)
 	}

@@ -68,7 +68,7 @@ func (ev *Events) describeFor(v *view.View, e *state.Event, limit int) (_ api.Fl
 			own.Of = int(inRegion.AndCardinality(v.Agents()))
 		}
 		ok = !affected.IsEmpty()
-	case e.Kind == api.EventServicesEnded:
+	case e.Kind == api.EventServicesEnded, e.Kind == api.EventAgentsOutdated:
 		ok = !affected.IsEmpty()
 	case siteWords[e.Kind] != wording{}:
 		agents := ev.cfg.AgentsOfSite(e.Subject)

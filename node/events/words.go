@@ -53,6 +53,11 @@ var regionWords = map[api.EventKind]wording{
 	api.EventSecurityUnknown: {"{machines} cannot see all security updates ({cause})", "see why: redflag agents show {first}"},
 }
 
+var outdatedWords = wording{
+	"{machines} {has} an agent that is too old: it gets no patches and no other command, and its scans do not count",
+	"publish the current binary with --type self, and update the agents: redflag agents update --version VERSION --to all",
+}
+
 // flappingWords are for an event of regionWords that stays open without agents.
 var flappingWords = wording{"a problem in {subject} comes and goes ({kind}), and affects no machine at the moment", "see on which machines: redflag events --since 2h"}
 
@@ -121,8 +126,10 @@ func wordsFor(st *state.Machine, e *state.Event, shown *api.FleetEvent, sees sig
 		return wordsOfRollout(st, e, sees)
 	case e.Kind == api.EventUpdatesBlocked:
 		return blockWords(st, e)
-	case regionWords[e.Kind] != wording{} && e.Count == 0:
+	case (regionWords[e.Kind] != wording{} || e.Kind == api.EventAgentsOutdated) && e.Count == 0:
 		return flappingWords
+	case e.Kind == api.EventAgentsOutdated:
+		return outdatedWords
 	case e.Kind == api.EventRegionSilent && e.Part != "":
 		return cutOffWords
 	case e.Kind == api.EventSecurityUnknown:

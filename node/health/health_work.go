@@ -23,9 +23,6 @@ func checkVersion(mon *Monitor, v *healthView) Finding {
 			"start and upgrade these nodes, or remove them; if they run this version, their logs say why the cluster refuses their level")
 	}
 	if len(byVersion) == 1 {
-		if old, ok := checkLimitedRole(mon, v); !ok {
-			return old
-		}
 		return OK("all nodes that answer run " + mon.replica.Version)
 	}
 	var parts []string

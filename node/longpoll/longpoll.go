@@ -1,6 +1,5 @@
 // Package longpoll holds a request of another node back until its answer has changed, so that nodes need not
-// poll each other. A node of an earlier version ignores the wish and answers at once, so callers must pause
-// between two requests.
+// poll each other.
 //
 // It must never know what the answers mean.
 package longpoll
@@ -42,9 +41,9 @@ func UntilDone(ctx context.Context) context.Context {
 }
 
 // Hold returns a context that ends when a request must be answered although nothing has changed. For a caller
-// that has not asked to be held, that is after otherwise. ctx is the context of the request.
-func Hold(ctx context.Context, r *http.Request, otherwise time.Duration) (context.Context, context.CancelFunc) {
-	wait := otherwise
+// that has not asked to be held, that is at once. ctx is the context of the request.
+func Hold(ctx context.Context, r *http.Request) (context.Context, context.CancelFunc) {
+	var wait time.Duration
 	if r.URL.Query().Has(param) {
 		wait = Longest
 		// Both deadlines must move: after a read deadline, the server cancels every later request of the connection.
@@ -65,7 +64,7 @@ func Hold(ctx context.Context, r *http.Request, otherwise time.Duration) (contex
 // caller of Next has.
 func Changed(pause func() time.Duration, h web.Handler) web.Handler {
 	return func(r *http.Request) (any, error) {
-		ctx, cancel := Hold(r.Context(), r, 0)
+		ctx, cancel := Hold(r.Context(), r)
 		defer cancel()
 		for have := r.URL.Query().Get(param); ; {
 			value, err := h(r)

@@ -41,7 +41,7 @@ func (m *Members) TellTrust(r *http.Request, agent *api.Agent, confirmed state.C
 		news.RevokedVersion, news.Revoked = m.replica.State().Revocations()
 	}
 	region := agent.Region
-	if req.Trust.Region == "" { // older agents refuse a certificate for another region
+	if req.Trust.Region == "" { // an agent that names none refuses a certificate for another region
 		region = cmp.Or(agent.EnrolledRegion, agent.Region)
 	} else if req.Trust.Region != region {
 		news.Region = region

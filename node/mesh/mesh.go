@@ -125,7 +125,6 @@ func (m *Port) Run(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() { _ = m.ln.Close() })
 	defer stop()
 	conf := m.creds.ServerTLS(pki.ALPNHTTP, pki.ALPNRaft, pki.ALPNGossip, pki.ALPNSwarm)
-	conf.SetSessionTicketKeys([][32]byte{m.creds.TicketKey()})
 	small, err := newTickets(m.creds.TicketKey(), m.creds.Authorities)
 	if err != nil {
 		return err

@@ -45,8 +45,7 @@ func newTickets(key [32]byte, authorities func() []byte) (*tickets, error) {
 	return &tickets{seal: seal, authorities: authorities}, err
 }
 
-// serve makes a server use these tickets. It also accepts those of conf's own keys, which earlier versions have
-// issued. conf must have a GetConfigForClient that returns a new configuration.
+// serve makes a server use these tickets. conf must have a GetConfigForClient that returns a new configuration.
 func (t *tickets) serve(conf *tls.Config) {
 	usual := conf.GetConfigForClient
 	conf.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
@@ -55,10 +54,10 @@ func (t *tickets) serve(conf *tls.Config) {
 			return nil, err
 		}
 		live.WrapSession = t.wrap
-		live.UnwrapSession = func(ticket []byte, cs tls.ConnectionState) (*tls.SessionState, error) {
+		live.UnwrapSession = func(ticket []byte, _ tls.ConnectionState) (*tls.SessionState, error) {
 			session, issued := t.unwrap(ticket)
 			if session == nil {
-				return conf.DecryptTicket(ticket, cs)
+				return nil, nil // a full handshake follows
 			}
 			// From here on, this only decides about the next ticket. If the session is refused after all, pki.Resume connects without it.
 			live.SessionTicketsDisabled = time.Since(issued) < ticketRenewal

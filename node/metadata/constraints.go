@@ -22,14 +22,6 @@ func (md *Metadata) Constraints(name, version string) *api.TargetFor {
 	return md.signed()[api.TargetPath(name, version)].For
 }
 
-// RestartsServices returns the services that the install of a version restarts.
-func (md *Metadata) RestartsServices(name, version string) []string {
-	if how := md.signed()[api.TargetPath(name, version)].Install; how != nil {
-		return how.Restart
-	}
-	return nil
-}
-
 // IsPlainFile reports whether agents install a version as the very file that they download: it is neither compressed
 // nor an archive.
 func (md *Metadata) IsPlainFile(name, version string) bool {

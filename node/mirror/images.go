@@ -31,7 +31,7 @@ func (m *Mirror) image(ctx context.Context, caller pki.Identity, o api.ImageObje
 	defer cancel()
 	d, err := m.orFromMachines(ctx, caller, o.SHA256(), func(ctx context.Context) (any, error) { return m.grant(ctx, o) })
 	if errors.Is(err, errComing) {
-		// Agents ask again while there is a RetryAfter. Those up to 1.1.0 do so a few times, because of the code.
+		// Agents ask again while there is a RetryAfter.
 		again := api.Errorf(api.CodeIndeterminate, "node %s does not have %s yet, and asks the machines for it", m.replica.ID, o.URL())
 		again.RetryAfter = api.Duration(requestWait)
 		return nil, again

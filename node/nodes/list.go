@@ -12,6 +12,7 @@ import (
 	"redflag/consensus/state"
 	"redflag/internal/base/backoff"
 	"redflag/internal/base/telemetry"
+	"redflag/internal/wire/ownversion"
 	"redflag/node/access"
 	"redflag/node/web"
 	"redflag/regions/gossip"
@@ -42,6 +43,25 @@ func (n *Nodes) All() []api.Node {
 		}
 	}
 	return out
+}
+
+// OldestVersion returns the oldest version among the nodes, including those that are down. It returns "" if gossip
+// no longer knows one of them, or one prints no version number.
+func (n *Nodes) OldestVersion() (oldest string) {
+	versions := map[string]string{}
+	for _, m := range n.gossip.Members() {
+		versions[m.ID] = m.Version
+	}
+	for _, node := range n.replica.State().Nodes() {
+		version := versions[node.ID]
+		if ownversion.AgentNumber(version) != version {
+			return ""
+		}
+		if oldest == "" || ownversion.AgentAtLeast(oldest, version) {
+			oldest = version
+		}
+	}
+	return oldest
 }
 
 // List answers operators with all nodes.

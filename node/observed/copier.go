@@ -63,13 +63,7 @@ func (c *Copier) CaughtUp() int {
 
 // Run follows every other live node until ctx ends.
 func (c *Copier) Run(ctx context.Context) error {
-	c.others(ctx, func(ctx context.Context, node string, client *api.Client) error {
-		err := c.follow(ctx, node, client)
-		if api.CodeOf(err) == api.CodeNotFound { // a node of an earlier version has no observations
-			c.noteCurrent(node)
-		}
-		return err
-	})
+	c.others(ctx, c.follow)
 	return nil
 }
 

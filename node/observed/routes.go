@@ -2,7 +2,6 @@ package observed
 
 import (
 	"net/http"
-	"time"
 
 	"redflag/node/longpoll"
 	"redflag/node/web"
@@ -15,8 +14,6 @@ const (
 	// pageBytes. Both are small enough to cross a slow link before the request times out.
 	pageChanges = 500
 	pageBytes   = 64 << 10
-	// holdFor is how long the request of a node of an earlier version waits for a change.
-	holdFor = 5 * time.Second
 )
 
 // position is a place in a node's sequence of changes.
@@ -48,7 +45,7 @@ func (c *Copier) listChanges(r *http.Request, after position) (any, error) {
 	}
 	c.noteCopied(after.Seq)
 	if after.Seq == head && after.Wait {
-		waiting, cancel := longpoll.Hold(r.Context(), r, holdFor)
+		waiting, cancel := longpoll.Hold(r.Context(), r)
 		defer cancel()
 		select {
 		case <-changed:

@@ -6,8 +6,7 @@ import (
 	"redflag/api"
 )
 
-// DownloadByInfoHash is Download for CLIs of the first version, which request payloads by info hash
-// in order to make deltas from them.
+// DownloadByInfoHash is Download for a caller that knows the info hash of a payload.
 func (p *Store) DownloadByInfoHash(r *http.Request) (any, error) {
 	hash := r.PathValue("hash")
 	for _, a := range p.replica.State().Artifacts() {

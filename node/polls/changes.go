@@ -31,15 +31,15 @@ func (pl *Polls) turnSite(agent *api.Agent, addr string) state.Site {
 func (pl *Polls) takeChanges(ctx context.Context, g *gate, site state.Site, progress []api.Progress, resp *api.PollResponse) (soon bool, err error) {
 	budget := maxChanges
 	for _, p := range progress {
-		outside := pl.stopsOld(g, p.CommandID)
+		refusal := pl.refusal(g, p.CommandID)
 		if p.Change == nil && p.Waiting == "" { // one that is downloading must know of a stop before it loses its link
-			if why := cmp.Or(pl.replica.State().Verdict(p.CommandID, nil), outside); why.Code != "" {
+			if why := cmp.Or(pl.replica.State().Verdict(p.CommandID, nil), refusal); why.Code != "" {
 				resp.Waiting = append(resp.Waiting, waits.Of(p.CommandID, why))
 			}
 			continue
 		}
 		s := pl.replica.State().ClearanceOf(p.CommandID, site)
-		s.Stopped = cmp.Or(s.Stopped, outside, pl.asksTooEarly(g, &p))
+		s.Stopped = cmp.Or(s.Stopped, refusal, pl.asksTooEarly(g, &p))
 		change, reason := s.AnswerAnnouncement(p.Change)
 		if change != nil && budget > 0 {
 			budget--
@@ -82,7 +82,7 @@ func (pl *Polls) holdForTurns(due []api.Command, site state.Site) (sent []api.Co
 
 // explainWaits returns why the commands of an agent wait, for operators. waiting has the reasons of the node. A
 // stop and a broken neighbour come before those and before the agent's own, because a window opens by itself.
-func (pl *Polls) explainWaits(waiting []api.Waiting, progress []api.Progress, site state.Site) []api.Waiting {
+func (pl *Polls) explainWaits(g *gate, waiting []api.Waiting, progress []api.Progress, site state.Site) []api.Waiting {
 	for i, w := range waiting {
 		if why := pl.replica.State().Verdict(w.CommandID, &site); why.EndsBy == api.EndsByPerson {
 			waiting[i] = waits.Of(w.CommandID, why)
@@ -93,7 +93,13 @@ func (pl *Polls) explainWaits(waiting []api.Waiting, progress []api.Progress, si
 			continue
 		}
 		why := pl.replica.State().Verdict(p.CommandID, &site)
-		repeated := why.Code == waits.Told(p.Code, p.Waiting).Code // the agent has only the words
+		if why.EndsBy != api.EndsByPerson && g.updateOnly() {
+			if refusal := pl.refusal(g, p.CommandID); refusal.Code != "" { // the agent may repeat it without its code
+				waiting = append(waiting, waits.Of(p.CommandID, refusal))
+				continue
+			}
+		}
+		repeated := why.Code != "" && (why.Code == p.Code || why.Reason == p.Waiting) // the agent has only the words
 		if repeated || why.EndsBy == api.EndsByPerson {
 			waiting = append(waiting, waits.Of(p.CommandID, why))
 		}

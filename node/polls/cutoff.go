@@ -16,14 +16,12 @@ import (
 // agent that reaches no other node would begin.
 func (pl *Polls) withoutLeader(ctx context.Context, seen *api.Presence, self *api.Agent, req *request, resp *api.PollResponse) error {
 	pl.converge(ctx, seen, false)
-	if !pl.nodes.CutOff() && !mustHearOfStop(pl.replica.State(), seen, &req.PollRequest) {
+	if !pl.nodes.CutOff() && len(knownStops(pl.replica.State(), seen.AgentID, &req.PollRequest)) == 0 {
 		return pl.outOfDate()
 	}
 	pl.keep(ctx, seen.AgentID, req)
-	if req.protocol() < protocol.Terms {
-		if err := pl.steerEarlierAgent(ctx, seen, &req.PollRequest, len(resp.Nodes)); err != nil {
-			return err
-		}
+	if req.protocol() < protocol.Announcing { // only an error makes this agent look for a node that can send its update
+		return pl.outOfDate()
 	}
 	pl.answerCutOff(seen, self, &req.PollRequest, resp)
 	return nil
@@ -53,11 +51,6 @@ func (pl *Polls) answerCutOff(seen *api.Presence, self *api.Agent, req *api.Poll
 	pl.schedule(seen, settings, delays{}, resp)
 	resp.Waiting = knownStops(st, seen.AgentID, req)
 	seen.Waiting = append(pl.waitingForLink(seen, req), resp.Waiting...)
-}
-
-// mustHearOfStop reports whether an agent holds a stopped command, and would obey a node without a leader.
-func mustHearOfStop(st *state.Machine, seen *api.Presence, req *api.PollRequest) bool {
-	return seen.Protocol >= protocol.Releases && len(knownStops(st, seen.AgentID, req)) > 0
 }
 
 // knownStops returns the stops of the commands that an agent holds. It returns none if the agent has seen a newer state

@@ -1,7 +1,6 @@
 package polls
 
 import (
-	"math"
 	"testing"
 	"time"
 
@@ -24,18 +23,6 @@ func TestCutOffNodeTakesNoTrustBack(t *testing.T) {
 	require.Nil(t, newerTrust(&news, &api.TrustSeen{Authorities: 6, Revoked: 8}), "the agent may have been moved")
 }
 
-func TestEarlierAgentSearchesNowAndThen(t *testing.T) {
-	cut := time.Date(2026, 3, 1, 12, 1, 0, 0, time.UTC)
-	var searches []int
-	for minute := 1; minute <= 120; minute++ {
-		if now := cut.Add(time.Duration(minute) * time.Minute); mustSearch(now.Add(-time.Minute), now, now.Sub(cut)) {
-			searches = append(searches, minute)
-		}
-	}
-	require.Equal(t, []int{1, 59, 119}, searches)
-	require.False(t, mustSearch(cut, cut.Add(time.Minute), math.MaxInt64), "the node has restarted")
-}
-
 func TestCutOffNodePassesOnItsStops(t *testing.T) {
 	t.Parallel()
 	r := replicatest.New(t)
@@ -44,15 +31,10 @@ func TestCutOffNodePassesOnItsStops(t *testing.T) {
 	r.Must(state.TypeCreateRollout, state.CreateRollout{ID: "r1", Kind: api.KindReboot, Selector: api.Selector{All: true}})
 	req := &api.PollRequest{Held: []string{"r1:m1", "r1:m2", "unknown:m1"}}
 	require.Empty(t, knownStops(r.State(), "m1", req))
-	seen := &api.Presence{AgentID: "m1", Protocol: protocol.Current}
-	require.False(t, mustHearOfStop(r.State(), seen, req))
 
 	r.Must(state.TypeChangeRollout, state.ChangeRollout{ID: "r1", Action: api.RolloutPause})
 	req.LastIndex = r.State().Applied()
 	require.Equal(t, []api.Waiting{{CommandID: "r1:m1", Code: waits.Stopped, Reason: "the rollout is paused"}}, knownStops(r.State(), "m1", req))
-	require.True(t, mustHearOfStop(r.State(), seen, req))
-	seen.Protocol = protocol.Calendars
-	require.False(t, mustHearOfStop(r.State(), seen, req), "it would ignore the answer")
 	req.LastIndex += 100
 	require.Empty(t, knownStops(r.State(), "m1", req), "the agent may have heard of a resume")
 }

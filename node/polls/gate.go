@@ -1,12 +1,10 @@
 package polls
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
 	"redflag/api"
-	"redflag/internal/wire/protocol"
 	"redflag/internal/wire/waits"
 )
 
@@ -18,19 +16,10 @@ type openings map[string]func(time.Time) bool
 type gate struct {
 	seen     *api.Presence
 	settings api.Settings
-	// followsTerms says that the agent checks again before it changes the machine, so that it can fetch ahead.
-	followsTerms bool
-	// hasOldForms says that the settings of the agent are those of waits.OldSettings.
-	hasOldForms bool
-	reboots     func(kind api.Kind, artifact, version string) api.RebootPolicy
-	// restartsServices is that of metadata.Metadata.
-	restartsServices func(artifact, version string) []string
 	// isPlainFile is that of metadata.Metadata.
 	isPlainFile func(artifact, version string) bool
-	// hasForeignSource, isUpgrade and excludedIn are those of state.Machine.
-	excludedIn       func(agentID, set string) string
-	hasForeignSource func(agentID, set string) bool
-	isUpgrade        func(set string) bool
+	// onTrial is the result of updateOnTrial.
+	onTrial string
 	// binding is the result of state.Machine.BindingFreezes.
 	binding map[string]string
 	timed   openings
@@ -46,36 +35,31 @@ type gate struct {
 
 // closed is a state.Gate. A command waits until the machine is ready and its calendar is open.
 func (g *gate) closed(c *api.Command, plan *api.Plan, payload int64) api.Wait {
-	c.Windows = g.windowsFor(plan)
+	if why := waits.TooOld(c.Kind, g.seen.Protocol); why.Code != "" {
+		g.timed[c.ID] = func(time.Time) bool { return false } // an updated agent polls at once
+		return why
+	}
+	if g.onTrial != "" {
+		return waits.Because(waits.Behind, "behind "+g.onTrial)
+	}
+	if g.updateOnly() {
+		plan = planForUpdate(*plan, g.seen.Readiness)
+	} else {
+		c.Windows = api.FormatWindows(plan.Windows)
+	}
 	if payload > 0 && g.storesOnce(c) {
 		payload = (payload + 1) / 2 // the gate asks for room for two copies
 	}
 	calendar, readiness := g.calendar(c.RolloutID, c.Kind, plan), g.seen.Readiness
 	why := calendar.Closed(g.seen.LastPoll)
-	ownWindowClosed := g.followsTerms && readiness != nil && readiness.WindowOpen != nil && !*readiness.WindowOpen
+	ownWindowClosed := g.announces() && readiness != nil && readiness.WindowOpen != nil && !*readiness.WindowOpen
 	if why.Code != "" {
 		g.timed[c.ID] = calendar.Open
 	} else if ownWindowClosed {
 		g.timed[c.ID] = func(time.Time) bool { return false } // the agent polls when its own window opens
 	}
-	tooOld := g.wouldIgnoreExclusion(c.Kind, c.Artifact, c.Version)
 	switch {
-	case tooOld.Code != "":
-		g.timed[c.ID] = func(time.Time) bool { return false }
-		return tooOld
-	case g.wouldRejectUpgrade(c):
-		g.timed[c.ID] = func(time.Time) bool { return false }
-		return waits.Because(waits.Unsupported, rejectsUpgrade)
-	case g.wouldCrossRelease(c):
-		g.timed[c.ID] = func(time.Time) bool { return false }
-		return waits.Because(waits.Unsupported, crossesRelease)
-	case g.wouldNotRestart(c):
-		g.timed[c.ID] = func(time.Time) bool { return false }
-		return waits.Because(waits.Unsupported, cannotRestart(g.restartsServices(c.Artifact, c.Version)))
-	case g.isBlind(plan) && g.needsCalendar(c, plan):
-		g.timed[c.ID] = func(time.Time) bool { return false } // an upgraded agent polls at once
-		return waits.For(waits.Unsupported)
-	case plan.FetchAhead && g.followsTerms && c.Kind.ChangesMachine() && !g.decidesAlone(c.RolloutID, plan):
+	case plan.FetchAhead && c.Kind.ChangesMachine() && !g.decidesAlone(c.RolloutID):
 		return g.closedForDownload(plan, payload)
 	case (waits.IsCalendar(why.Code) || why.Code == "" && ownWindowClosed) && g.mayDownloadEarly(c, plan):
 		g.early = append(g.early, c.ID)
@@ -83,9 +67,7 @@ func (g *gate) closed(c *api.Command, plan *api.Plan, payload int64) api.Wait {
 	case why.Code != "":
 		return why
 	}
-	enforced := func(b api.Blocked) bool {
-		return b.Gate == api.GateHold && (g.followsTerms || !c.Kind.ChangesMachine())
-	}
+	enforced := func(b api.Blocked) bool { return b.Gate == api.GateHold && g.announces() }
 	return waits.AtGates(plan.Gates, unblocked(readiness, enforced), payload)
 }
 
@@ -96,12 +78,12 @@ func (g *gate) closedForDownload(plan *api.Plan, payload int64) api.Wait {
 
 // storesOnce reports whether the machine installs the payload of a command without making a copy of it.
 func (g *gate) storesOnce(c *api.Command) bool {
-	return g.seen.Protocol >= protocol.StoresOnce && g.seen.Machine.OS == "linux" && g.isPlainFile(c.Artifact, c.Version)
+	return !g.updateOnly() && g.seen.Machine.OS == "linux" && g.isPlainFile(c.Artifact, c.Version)
 }
 
 // calendar leaves out the machine's own windows: its readiness says whether they are open by its own clock.
 func (g *gate) calendar(rolloutID string, kind api.Kind, plan *api.Plan) *waits.Calendar {
-	return g.calendarOf(api.Machine{Zone: g.seen.Machine.Zone}, rolloutID, kind, plan)
+	return g.calendarOf(api.Machine{Zone: waits.ZoneOf(g.seen)}, rolloutID, kind, plan)
 }
 
 func (g *gate) calendarOf(machine api.Machine, rolloutID string, kind api.Kind, plan *api.Plan) *waits.Calendar {
@@ -114,8 +96,8 @@ func (g *gate) calendarOf(machine api.Machine, rolloutID string, kind api.Kind, 
 }
 
 // decidesAlone reports whether only the node knows the calendar of a rollout. Agents let an urgent one pass every freeze.
-func (g *gate) decidesAlone(rolloutID string, plan *api.Plan) bool {
-	return g.binding[rolloutID] != "" || g.isBlind(plan)
+func (g *gate) decidesAlone(rolloutID string) bool {
+	return g.binding[rolloutID] != "" || g.updateOnly()
 }
 
 // unblocked returns a machine's readiness without the blocks that its agent enforces itself.
@@ -128,40 +110,40 @@ func unblocked(r *api.Readiness, enforced func(api.Blocked) bool) *api.Readiness
 	return &rest
 }
 
-// outside returns why an agent that does not know the real calendar must not begin a command that it has, if it must not.
-func (pl *Polls) outside(g *gate, commandID string) api.Wait {
-	if g.seen.Protocol >= protocol.Calendars && !g.hasOldForms && len(g.binding) == 0 {
+// refusal returns why an agent must not begin a command that it holds, for a reason that only the node knows.
+func (pl *Polls) refusal(g *gate, commandID string) api.Wait {
+	rolloutID, _, _ := api.SplitCommandID(commandID)
+	if why := pl.tooOldFor(g.seen, commandID); why.Code != "" || !g.decidesAlone(rolloutID) {
+		return why
+	}
+	kind, plan, ok := pl.replica.State().PlanOf(rolloutID)
+	if !ok || !kind.ChangesMachine() {
 		return api.Wait{}
 	}
-	rolloutID, _, _ := api.SplitCommandID(commandID)
-	if kind, plan, ok := pl.replica.State().PlanOf(rolloutID); ok && kind.ChangesMachine() && (g.hasOldForms || g.decidesAlone(rolloutID, &plan)) {
-		return g.calendar(rolloutID, kind, &plan).Closed(g.seen.LastPoll)
+	calendar := g.calendar(rolloutID, kind, &plan)
+	why := calendar.Closed(g.seen.LastPoll)
+	if why.Code != "" {
+		g.timed[commandID] = calendar.Open
 	}
-	return api.Wait{}
+	return why
 }
 
-// stopsOld returns why an agent that has a command already must not begin it, for a reason that it cannot know.
-func (pl *Polls) stopsOld(g *gate, commandID string) api.Wait {
-	if g.seen.Protocol >= protocol.Exclusions {
-		return pl.outside(g, commandID)
-	}
-	set := pl.replica.State().SetOfCommand(commandID)
-	if set == "" {
-		return pl.outside(g, commandID)
-	}
-	return cmp.Or(g.wouldIgnoreExclusion(api.KindInstall, api.PatchesArtifact, set), pl.outside(g, commandID))
-}
-
-// mustAsk makes such an agent begin its new commands only with a node's answer. Any agent needs one for a command that
-// it gets before its window.
-func (pl *Polls) mustAsk(g *gate, sent []api.Command) {
+// mustAsk makes an agent begin a new command only with a node's answer, if it gets the command before its window, or only
+// the node knows its calendar.
+func (g *gate) mustAsk(sent []api.Command) {
 	for i, c := range sent {
-		if slices.Contains(g.early, c.ID) && c.Terms != nil {
+		if c.Terms == nil {
+			continue
+		}
+		if slices.Contains(g.early, c.ID) {
 			sent[i].Announce = api.AnnounceAsk
 			c.Terms.DownloadEarly = true
 		}
-		if _, plan, ok := pl.replica.State().PlanOf(c.RolloutID); ok && c.Terms != nil && g.decidesAlone(c.RolloutID, &plan) {
+		if g.decidesAlone(c.RolloutID) {
 			c.Terms.AloneUntil, c.Terms.FetchAhead = c.CreatedAt, false
+		}
+		if g.updateOnly() {
+			c.Terms.FetchWindows, c.Terms.Gates = "", planForUpdate(api.Plan{Gates: c.Terms.Gates}, g.seen.Readiness).Gates
 		}
 	}
 }

@@ -5,21 +5,20 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/wire/protocol"
 )
 
 // A node normally allows an install by sending its command in the machine's window. With api.Plan.DownloadEarly it sends
 // the command before that. The agent must then ask before it begins, and the node checks the window when it answers.
 
-// downloadsEarly reports whether the agent follows api.Plan.DownloadEarly in a rollout.
-func (g *gate) downloadsEarly(kind api.Kind, plan *api.Plan) bool {
-	return plan.DownloadEarly && !plan.FetchAhead && kind == api.KindInstall && g.followsTerms && g.seen.Protocol >= protocol.EarlyDownloads
+// downloadsEarly reports whether api.Plan.DownloadEarly applies to a rollout.
+func downloadsEarly(kind api.Kind, plan *api.Plan) bool {
+	return plan.DownloadEarly && !plan.FetchAhead && kind == api.KindInstall
 }
 
 // mayDownloadEarly reports whether the agent gets a command although its calendar is closed. A metered machine does not
 // pay early for a version that no wave has tested.
 func (g *gate) mayDownloadEarly(c *api.Command, plan *api.Plan) bool {
-	if !g.downloadsEarly(c.Kind, plan) || g.decidesAlone(c.RolloutID, plan) {
+	if !downloadsEarly(c.Kind, plan) || g.decidesAlone(c.RolloutID) {
 		return false
 	}
 	r := g.seen.Readiness
@@ -38,7 +37,7 @@ func (g *gate) opensBeforeExpiry(c *api.Command, plan *api.Plan) bool {
 		machine.Windows = g.seen.Machine.Windows
 	}
 	key := calendarKey{
-		rolloutID: c.RolloutID, protocol: g.seen.Protocol, zone: machine.Zone, ownWindows: machine.Windows,
+		rolloutID: c.RolloutID, zone: machine.Zone, ownWindows: machine.Windows,
 		windows: g.settings.Get(api.SettingWindows), freezes: g.settings.Get(api.SettingFreeze),
 	}
 	opens, known := g.nextOpenings.get(key, g.seen.LastPoll)
@@ -55,7 +54,6 @@ const maxOpenings = 1024
 // calendarKey has all that the calendar of an early download depends on.
 type calendarKey struct {
 	rolloutID        string
-	protocol         int
 	zone, ownWindows string
 	windows, freezes string
 }
@@ -99,7 +97,7 @@ func (pl *Polls) asksTooEarly(g *gate, p *api.Progress) api.Wait {
 	}
 	rolloutID, _, _ := api.SplitCommandID(p.CommandID)
 	kind, plan, ok := pl.replica.State().PlanOf(rolloutID)
-	if !ok || !g.downloadsEarly(kind, &plan) {
+	if !ok || !downloadsEarly(kind, &plan) {
 		return api.Wait{}
 	}
 	calendar := g.calendar(rolloutID, kind, &plan)

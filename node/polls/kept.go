@@ -32,13 +32,13 @@ func (pl *Polls) keptDir() string { return pl.replica.Path("reports") }
 // keep stores the reports of a poll, unless they are those of the last one.
 func (pl *Polls) keep(ctx context.Context, agentID string, req *request) {
 	reports := slices.DeleteFunc(slices.Clone(req.Reports), func(r api.Report) bool {
-		givesBack := req.protocol() < protocol.Terms && r.Failure != nil && r.Failure.Class == api.ErrorDeadline // see state.AgentReports.Earlier
-		return r.CommandID == "" || givesBack                                                                    // scans are repeated
+		givesBack := req.protocol() < protocol.Announcing && r.Failure != nil && r.Failure.Class == api.ErrorDeadline // see state.AgentReports.Earlier
+		return r.CommandID == "" || givesBack                                                                         // scans are repeated
 	})
 	var ids []string
 	for i := range reports {
 		ids = append(ids, reports[i].ID)
-		pl.trim(&reports[i])
+		trim(&reports[i])
 	}
 	pl.kept.mu.Lock()
 	defer pl.kept.mu.Unlock()
@@ -65,7 +65,7 @@ func (pl *Polls) HandOver(ctx context.Context) {
 			continue
 		}
 		path := filepath.Join(pl.keptDir(), file.Name())
-		var req request
+		req := request{PollRequest: api.PollRequest{Protocol: protocol.Current}}
 		err := durable.ReadJSON(path, maxKept, &req.Reports)
 		if agent, ok := pl.replica.State().Agent(agentID); err == nil && ok && agent.RevokedAt.IsZero() {
 			if pl.takeReports(ctx, agentID, &req, &api.PollResponse{}) != nil {

@@ -140,8 +140,8 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	}
 	seen := &api.Presence{
 		AgentID: id.ID, Node: pl.replica.ID, LastPoll: time.Now().UTC(), Activity: req.Activity,
-		Version: req.AgentVersion, Installed: req.Installed, Progress: req.Progress, Readiness: withOldRisks(req.Readiness, req.protocol()), Machine: req.Machine,
-		StartedBy: req.StartedBy, Signed: req.Trust.Signed, Protocol: req.protocol(), SettingsVersion: req.SettingsVersion &^ oldForms,
+		Version: req.AgentVersion, Installed: req.Installed, Progress: req.Progress, Readiness: req.Readiness, Machine: req.Machine,
+		StartedBy: req.StartedBy, Signed: req.Trust.Signed, Protocol: req.protocol(), SettingsVersion: req.SettingsVersion,
 	}
 	resp := api.PollResponse{Protocol: protocol.Current, Nodes: pl.nodes.NodesFor(id.Region), Now: seen.LastPoll}
 	self, confirmed, _ := pl.replica.State().Member(id.ID)
@@ -153,7 +153,6 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 		req.Link = shortpoll.Gauges{}.InLink(req.Link)
 	}
 	resp.Allowance = pl.sites.Polled(ctx, &self, r.RemoteAddr, req.Link)
-	resp.MixedSite = req.protocol() >= protocol.Releases && pl.sites.Mixed(self.ID)
 	settings := pl.replica.State().SettingsFor(self.Target())
 	defer func() {
 		if !errors.Is(err, errNeedsTLS) { // the same poll follows at once
@@ -162,10 +161,12 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 			pl.presence.Put(seen)
 		}
 	}()
+	discarded := discardScans(req)
 	if stale {
 		pl.unheld.forget(id.ID)
 		return &resp, pl.withoutLeader(ctx, seen, &self, req, &resp)
 	}
+	resp.Accepted = discarded
 	if err := pl.takeReports(ctx, id.ID, req, &resp); err != nil {
 		return nil, err
 	}
@@ -175,18 +176,13 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	if err := pl.replaceEarlier(ctx, seen); err != nil {
 		return nil, err
 	}
-	announces := req.protocol() >= protocol.Terms
-	site, turnSoon := pl.turnSite(&self, r.RemoteAddr), false
-	g := &gate{seen: seen, settings: settings, followsTerms: announces, hasOldForms: req.SettingsVersion&oldForms != 0, reboots: pl.metadata.Reboots, timed: openings{}}
-	g.hasForeignSource = pl.replica.State().HasSourceOfOtherRelease
-	g.restartsServices = pl.metadata.RestartsServices
-	g.isPlainFile = pl.metadata.IsPlainFile
-	g.excludedIn = pl.replica.State().ExcludedVersionIn
-	g.isUpgrade = pl.replica.State().IsUpgrade
-	g.hasDataCap = resp.Allowance != nil
-	g.awaitsFirstWave = pl.replica.State().AwaitsFirstWave
-	g.expiryOf, g.nextOpenings = pl.replica.State().ExpiryOf, &pl.nextOpenings
-	g.binding = pl.replica.State().BindingFreezes(id.ID, seen.LastPoll)
+	st := pl.replica.State()
+	g := &gate{
+		seen: seen, settings: settings, binding: st.BindingFreezes(id.ID, seen.LastPoll), onTrial: pl.updateOnTrial(req),
+		hasDataCap: resp.Allowance != nil, isPlainFile: pl.metadata.IsPlainFile, awaitsFirstWave: st.AwaitsFirstWave,
+		expiryOf: st.ExpiryOf, nextOpenings: &pl.nextOpenings, timed: openings{},
+	}
+	announces, site, turnSoon := g.announces(), pl.turnSite(&self, r.RemoteAddr), false
 	if announces {
 		if turnSoon, err = pl.takeChanges(ctx, g, site, req.Progress, &resp); err != nil {
 			return nil, err
@@ -211,14 +207,14 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	if req.sealed && len(due) > 0 {
 		return nil, errNeedsTLS
 	}
-	seen.Waiting = pl.explainWaits(slices.Concat(waiting, heldBack, pl.waitsForMissing(id.ID, req)), req.Progress, site)
+	seen.Waiting = pl.explainWaits(g, slices.Concat(waiting, heldBack, pl.waitsForMissing(id.ID, req)), req.Progress, site)
 	if err := pl.makeWay(ctx, seen); err != nil {
 		return nil, err
 	}
 	if err := pl.lease(ctx, state.Lease{AgentID: id.ID, Announces: announces, Site: site.Name, Early: g.early}, due, &resp); err != nil {
 		return nil, err
 	}
-	pl.mustAsk(g, resp.Commands)
+	g.mustAsk(resp.Commands)
 	resp.Cancel = pl.replica.State().CommandsToCancel(id.ID, maxCancels)
 	if err := pl.members.SignCommands(&resp); err != nil {
 		return nil, err
@@ -333,10 +329,10 @@ func (pl *Polls) takeReports(ctx context.Context, agentID string, req *request, 
 		return nil
 	}
 	for i := range reports {
-		pl.trim(&reports[i])
+		trim(&reports[i])
 	}
 	propose := func(of state.AgentReports) (state.Result, error) {
-		of.Earlier = req.protocol() < protocol.Terms
+		of.Earlier = req.protocol() < protocol.Announcing
 		return pl.replica.Cluster.Propose(ctx, state.TypeReports, state.Reports{Agents: []state.AgentReports{of}})
 	}
 	res, err := propose(pl.replica.State().AbbreviateReports(agentID, reports))
@@ -367,8 +363,7 @@ func (pl *Polls) takeReports(ctx context.Context, agentID string, req *request, 
 }
 
 // trim cuts a report to its limits. The state machine would do the same, but the log would have all of it.
-func (pl *Polls) trim(r *api.Report) {
-	dropSecrets(r.Inventory)
+func trim(r *api.Report) {
 	r.Inventory, r.Log = r.Inventory.Trim(), r.Log.Trim(r.State == api.StateSucceeded)
 }
 

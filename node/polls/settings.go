@@ -50,7 +50,7 @@ func (k *knownSettings) sweep(polls func(agentID string) bool) {
 // settingsToSend returns the settings of an agent with its exclusions, or nil if the version that it has is as good. The
 // exclusions are read after the version, so they are never older than it says.
 func (pl *Polls) settingsToSend(seen *api.Presence, self *api.Agent, settings api.Settings, has uint64) *api.AgentSettings {
-	version := versionFor(seen, settings)
+	version := settings.Version
 	known := pl.settings.get(seen.AgentID)
 	hasKnown := has != 0 && has == known.version
 	if hasKnown && version == known.latest {
@@ -58,7 +58,7 @@ func (pl *Polls) settingsToSend(seen *api.Presence, self *api.Agent, settings ap
 		return nil
 	}
 	st := pl.replica.State()
-	out := newSettings(seen, settings)
+	out := new(api.NewAgentSettings(settings))
 	st.ExcludedPackages(seen.AgentID).AddTo(out)
 	next := agentSettings{version: version, latest: version, sum: sumOf(*out)}
 	if has != 0 && has == version || hasKnown && next.sum == known.sum {
@@ -72,9 +72,9 @@ func (pl *Polls) settingsToSend(seen *api.Presence, self *api.Agent, settings ap
 	return out
 }
 
-// sumOf identifies the values of settings, and their form.
+// sumOf identifies the values of settings.
 func sumOf(s api.AgentSettings) uint64 {
-	s.Version &= oldForms
+	s.Version = 0
 	b, _ := json.Marshal(s) // it has only strings and numbers
 	return maphash.Bytes(hashSeed, b)
 }

@@ -176,9 +176,6 @@ func lastingHash(resp *api.PollResponse) uint32 {
 	if resp.CutOff {
 		sum++
 	}
-	if resp.MixedSite {
-		sum += 2
-	}
 	sum += uint64(resp.Search) << 2
 	if resp.Allowance != nil {
 		sum += maphash.Comparable(hashSeed, shortpoll.Coarse(resp.Allowance))

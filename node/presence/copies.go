@@ -66,7 +66,7 @@ func callerOf(instance, remoteAddr string) caller {
 // the agent's identity; nil if there is one.
 func (c *copies) note(agent string, from caller, now time.Time) (api.Process, []string) {
 	if from.instance == "" {
-		return api.Process{}, nil // an agent of an older version
+		return api.Process{}, nil // the agent does not name its process
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -26,7 +26,7 @@ func lookPause() time.Duration { return offlineRound / 2 }
 // OnlineSet has the agents of one node that are online, as rollouts see it.
 type OnlineSet struct {
 	Agents []byte `json:"agents"` // a bitmap of the replicated state
-	// Quiet has those of Agents that have not polled for quietAfter. Nodes up to 1.0.0 do not send it.
+	// Quiet has those of Agents that have not polled for quietAfter.
 	Quiet []byte `json:"quiet,omitempty"`
 	// StartedAt is when the node started. Before that it has heard no polls.
 	StartedAt time.Time `json:"started_at"`

@@ -34,7 +34,6 @@ func (g *Registry) MeshMayNotPatch(_ *http.Request, selector api.Selector) (any,
 }
 
 // MayNotPatch returns the selected agents that lacked the permission to install packages at their last poll, sorted.
-// Nodes up to 1.0.0 do not answer.
 func (g *Registry) MayNotPatch(ctx context.Context, selector api.Selector) []string {
 	all := g.mayNotPatchHere(selector)
 	for _, a := range nodes.Ask[[]string](ctx, g.nodes, nodes.Request{Path: pathMayNotPatch, Body: selector, Quiet: true}) {

@@ -62,7 +62,6 @@ func (g *Registry) MeshNoSafetyNet(_ *http.Request, selector api.Selector) (any,
 }
 
 // NoSafetyNet returns, by reason, some of the selected online agents on which a bad patch set might not undo itself.
-// Nodes up to 1.0.0 do not answer.
 func (g *Registry) NoSafetyNet(ctx context.Context, selector api.Selector) map[string][]string {
 	all := g.noSafetyNetHere(selector)
 	for _, a := range nodes.Ask[agentsByReason](ctx, g.nodes, nodes.Request{Path: pathNoSafetyNet, Body: selector, Quiet: true}) {

@@ -18,7 +18,7 @@ const pathSightings = "/v1/mesh/sightings"
 // Sighting is what the last poll of an agent says about when its machine can change.
 type Sighting struct {
 	Online bool `json:"online"`
-	// Zone and Windows are those of api.Machine.
+	// Zone is the result of waits.ZoneOf, and Windows is that of api.Machine.
 	Zone    string `json:"zone"`
 	Windows string `json:"windows"`
 	// Held says that something holds the machine.
@@ -75,9 +75,9 @@ func (g *Registry) Sighter() func(*api.Agent, *api.Presence) Sighting {
 		if p == nil {
 			return Unseen
 		}
-		s := Sighting{Online: isOnline(p, idle(a)), Zone: p.Machine.Zone, Windows: p.Machine.Windows, Protocol: p.Protocol}
+		s := Sighting{Online: isOnline(p, idle(a)), Zone: waits.ZoneOf(p), Windows: p.Machine.Windows, Protocol: p.Protocol}
 		s.Held = p.Readiness != nil && slices.ContainsFunc(p.Readiness.Blocked, func(b api.Blocked) bool { return b.Gate == api.GateHold })
-		if !s.Online && len(p.Progress) > 0 && p.Protocol != protocol.First {
+		if !s.Online && len(p.Progress) > 0 && !protocol.UpdateOnly(p.Protocol) {
 			s.Uninformed = g.replica.State().SettingsFor(a.Target()).Version != p.SettingsVersion
 		}
 		return s

@@ -17,6 +17,8 @@ const day = 24 * time.Hour
 type calendar struct {
 	*waits.Calendar
 	agents *roaring.Bitmap
+	// tooOld says that the agents cannot carry out the command, so that their time never comes.
+	tooOld bool
 	// expires is when the settings change by themselves, if they do. Then only afterwards is known to hold,
 	// and from settled on, lasting.
 	expires, settled    time.Time
@@ -28,6 +30,9 @@ type calendar struct {
 
 // next returns the first time from t on at which the machines may begin. ok is false if they never may.
 func (c *calendar) next(t time.Time) (at time.Time, ok bool) {
+	if c.tooOld {
+		return at, false
+	}
 	at, known := c.answers[t.UnixNano()]
 	if !known {
 		var by waits.Delay
@@ -53,6 +58,7 @@ func calendarsOf(st *state.Machine, kind api.Kind, plan *api.Plan, members, alon
 	type key struct {
 		zone, windows string
 		uninformed    bool
+		tooOld        bool
 		liftEnd       time.Time
 	}
 	if plan.IgnoreWindowsUntil.IsZero() { // the rollout may be yet to be created
@@ -63,10 +69,10 @@ func calendarsOf(st *state.Machine, kind api.Kind, plan *api.Plan, members, alon
 		same := map[key]*calendar{}
 		group.Agents.Iterate(func(ordinal uint32) bool {
 			s := seen(ordinal)
-			k := key{s.Zone, s.Windows, s.Uninformed && alone.Contains(ordinal), waits.LiftEnd(plan, s.Protocol)}
+			k := key{s.Zone, s.Windows, s.Uninformed && alone.Contains(ordinal), waits.TooOld(kind, s.Protocol).Code != "", waits.LiftEnd(plan, s.Protocol)}
 			if same[k] == nil {
 				machine := api.Machine{Zone: k.zone, Windows: k.windows}
-				c := &calendar{agents: roaring.New(), answers: map[int64]time.Time{}, expires: group.Expires, settled: group.Settled}
+				c := &calendar{agents: roaring.New(), tooOld: k.tooOld, answers: map[int64]time.Time{}, expires: group.Expires, settled: group.Settled}
 				c.afterwards = waits.NewCalendar(kind, plan.Urgent, plan.Windows, api.Settings{}, machine).IgnoreWindows(k.liftEnd)
 				if c.Calendar, same[k] = c.afterwards, c; !k.uninformed {
 					c.Calendar = waits.NewCalendar(kind, plan.Urgent, plan.Windows, group.Settings, machine).IgnoreWindows(k.liftEnd)

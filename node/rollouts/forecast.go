@@ -2,6 +2,7 @@ package rollouts
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/RoaringBitmap/roaring/v2"
@@ -81,8 +82,11 @@ func (f *forecast) waitOf(m member) api.Wait {
 		return w
 	}
 	from, calendar := f.release(m.ordinal), f.calendars.of[m.ordinal]
-	if w.Code == "" || calendar == nil {
+	if w.Code == "" || calendar == nil || calendar.tooOld {
 		return w
+	}
+	if from.IsZero() && slices.ContainsFunc(f.calendars.all, isTooOld) {
+		return waits.Because(waits.Never, "an earlier wave has no window left, or only agents that are too old; see which: redflag commands --rollout "+f.ID)
 	}
 	if from.IsZero() {
 		return waits.Because(waits.Never, "an earlier wave has no window left; change its windows, or abort the rollout")
@@ -93,7 +97,7 @@ func (f *forecast) waitOf(m member) api.Wait {
 	at, ok := calendar.next(from)
 	switch {
 	case !ok && calendar.Closed(f.now).Code == waits.Unsupported:
-		return waits.For(waits.Unsupported)
+		return calendar.Closed(f.now)
 	case !ok:
 		return waits.For(waits.Never)
 	case !f.Expires.IsZero() && at.After(f.Expires) && !f.Rebooting.Contains(m.ordinal):
@@ -104,6 +108,8 @@ func (f *forecast) waitOf(m member) api.Wait {
 	return w
 }
 
+func isTooOld(c *calendar) bool { return c.tooOld }
+
 // reasonOf prefers what the state and the calendar say now to what they said at the last poll.
 func (f *forecast) reasonOf(m member) api.Wait {
 	told := m.step.Wait
@@ -113,11 +119,14 @@ func (f *forecast) reasonOf(m member) api.Wait {
 	}
 	stops := verdict.EndsBy == api.EndsByPerson
 	unheard := stops && f.Sent.Contains(m.ordinal) && told.Code != verdict.Code
+	tooOld := waits.TooOld(f.Kind, m.Protocol)
 	switch {
 	case !m.Online && unheard:
 		return waits.Because(waits.Offline, "the agent is offline, and has not heard that "+verdict.Reason)
 	case m.Online && m.told && told.Code == "":
 		return told
+	case tooOld.Code != "" && !stops && !f.Rebooting.Contains(m.ordinal):
+		return tooOld
 	case !m.Online && !stops && f.Released.Contains(m.ordinal):
 		return waits.For(waits.Offline)
 	case verdict.Code != "":
@@ -130,7 +139,7 @@ func (f *forecast) reasonOf(m member) api.Wait {
 			return closed
 		}
 	}
-	if told.Code == waits.OwnWindow && m.Windows == "" { // an earlier agent does not say when it opens
+	if told.Code == waits.OwnWindow && m.Windows == "" { // the agent has not said when it opens
 		return told
 	}
 	return waits.For(waits.NextPoll)

@@ -32,12 +32,7 @@ func (ro *Rollouts) RollBack(r *http.Request, req api.RollbackRequest) (any, err
 	if err != nil {
 		return nil, err
 	}
-	possible := ro.replica.State().CanRollBack(of.Kind)
-	if !possible && of.Kind == api.KindUpdateAgent {
-		return nil, api.Errorf(api.CodeConflict, "rollout %s has the kind %s, which can be rolled back once all nodes are upgraded", of.ID, of.Kind).
-			WithHint("roll back its machines: redflag rollout create %s --rollback --to SELECTOR", of.Artifact)
-	}
-	if !possible {
+	if !ro.replica.State().CanRollBack(of.Kind) {
 		return nil, api.Errorf(api.CodeConflict, "rollout %s has the kind %s: only the kinds %s and %s can be rolled back", of.ID, of.Kind, api.KindInstall, api.KindUpdateAgent).
 			WithHint("to install a version again: redflag rollout create ARTIFACT --version VERSION")
 	}

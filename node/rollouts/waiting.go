@@ -56,7 +56,7 @@ func (ro *Rollouts) addWaits(v *view.View, rolloutID string, commands []*api.Com
 		m, p := &members[i], polls[c.AgentID]
 		m.ordinal, _ = st.Ordinal(c.AgentID)
 		if m.Sighting = sight(&agent, p); p != nil {
-			m.step, m.told = ro.stepOf(v.Presence(p), c)
+			m.step, m.told = stepOf(v.Presence(p), c)
 		}
 		seen[m.ordinal] = m.Sighting
 		ordinals.Add(m.ordinal)
@@ -75,7 +75,7 @@ func (ro *Rollouts) addWaits(v *view.View, rolloutID string, commands []*api.Com
 	for i, c := range commands {
 		if w := f.waitOf(members[i]); w.Code != "" {
 			c.Wait, c.Waiting = &w, w.In(time.UTC)
-			if w.Code == waits.Stopped && !course.Released.Contains(members[i].ordinal) { // as released versions say it
+			if w.Code == waits.Stopped && !course.Released.Contains(members[i].ordinal) { // scripts read these words
 				c.Waiting = course.InLaterWave.Reason
 			}
 		}
@@ -83,20 +83,13 @@ func (ro *Rollouts) addWaits(v *view.View, rolloutID string, commands []*api.Com
 }
 
 // stepOf returns what a poll says about a command, and adds its progress to it.
-func (ro *Rollouts) stepOf(p *api.Presence, c *api.Command) (presence.Step, bool) {
+func stepOf(p *api.Presence, c *api.Command) (presence.Step, bool) {
 	for i, progress := range p.Progress {
 		if progress.CommandID == c.ID && c.State == api.StateRunning {
 			c.Phase, c.Transfer = progress.Phase, new(p.Progress[i].Transfer)
 		}
 	}
-	if s, told := presence.StepOf(p, c.ID); told || c.State != api.StateLeased || len(p.Progress) != 1 || !c.LeasedAt.Before(p.LastPoll) {
-		return s, told
-	}
-	other, ok := ro.replica.State().Command(p.Progress[0].CommandID) // agents of earlier versions carry out one command at a time
-	if !ok {
-		return presence.Step{}, false
-	}
-	return presence.Step{Wait: waits.Because(waits.Behind, "behind "+other.What())}, true
+	return presence.StepOf(p, c.ID)
 }
 
 // WaitOf returns the wait of most of the commands that a rollout waits for, or nil.

@@ -13,7 +13,9 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/base/text"
+	"redflag/internal/wire/protocol"
 	"redflag/internal/wire/waits"
+	"redflag/node/presence"
 	"redflag/trust"
 )
 
@@ -66,6 +68,7 @@ func (ro *Rollouts) foresee(e state.CreateRollout, members *roaring.Bitmap, now 
 	s := newSchedule(e.Plan, waves, calendarsOf(st, e.Kind, e.Plan, members, roaring.New(), unseen).all, now, deadline)
 	warnings := []string{
 		ro.neverOpen(s), ro.tooLate(&e, s, len(waves), now), ro.lowersAssignment(&e, members), ro.unproven(&e, waves, members),
+		ro.tooOld(e.Kind, members),
 	}
 	warnings = append(warnings, ro.emptyWaves(e.Plan, members)...)
 	warnings = append(warnings, waits.Warnings(slices.Concat(e.Plan.Windows, e.Plan.FetchWindows), api.Settings{}, now)...)
@@ -75,8 +78,17 @@ func (ro *Rollouts) foresee(e state.CreateRollout, members *roaring.Bitmap, now 
 	return slices.DeleteFunc(warnings, func(w string) bool { return w == "" })
 }
 
+// tooOld warns of the members on which a kind of command waits for the update of their agents.
+func (ro *Rollouts) tooOld(kind api.Kind, members *roaring.Bitmap) string {
+	outdated := roaring.And(presence.Outdated(ro.replica.State()), members)
+	if outdated.IsEmpty() || protocol.Lowest(kind) < protocol.AllCommands {
+		return ""
+	}
+	return "the agent is too old on " + ro.machines(outdated) + ", so the rollout waits there; update it: redflag agents update"
+}
+
 // withoutFailureLimit warns of waves that no number of failures halts. The node cannot add the CLI's default: the plan
-// is signed, and released clients leave the limit out when they mean "none".
+// is signed, and clients leave the limit out when they mean "none".
 func withoutFailureLimit(e state.CreateRollout) []string {
 	inWaves := len(e.Plan.Waves)+len(e.Plan.RegionOrder) > 0
 	if !inWaves || e.Plan.MaxFailurePercent > 0 || !e.Kind.ChangesMachine() {

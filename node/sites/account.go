@@ -48,7 +48,7 @@ func (r *report) time() time.Time { return time.UnixMicro(r.At) }
 
 // placedLike reports whether two reports give a machine and its stays the same place in a layout.
 func (r *report) placedLike(o *report) bool {
-	return r.Place == o.Place && r.counted() == o.counted() && r.quickOnly() == o.quickOnly() && slices.Equal(r.FreeRouters, o.FreeRouters)
+	return r.Place == o.Place && r.counted() == o.counted() && slices.Equal(r.FreeRouters, o.FreeRouters)
 }
 
 // counted reports whether the machine has a meter.

@@ -27,7 +27,7 @@ type place struct {
 // spot identifies a link. Neither field does that alone: the customers of a carrier share
 // an address, and some kinds of routers all have the same hardware address.
 type spot struct {
-	// Network is the result of NetworkOf. For an agent of an earlier version it is the address of its polls.
+	// Network is the result of NetworkOf. For an agent that reports no link it is the address of its polls.
 	Network string `json:"network,omitempty" cbor:"1,keyasint,omitempty"`
 	Router  string `json:"router,omitempty" cbor:"2,keyasint,omitempty"`
 }

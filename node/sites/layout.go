@@ -38,7 +38,6 @@ type site struct {
 	nodes     []string
 	guests    []string        // machines of other sites that poll one of its nodes
 	paid      map[string]bool // the routers with a machine that does not call them free
-	mixed     bool            // one of its machines knows only the first format of deltas
 	// stays are those of its machines and nodes, and of the machines that have left.
 	stays []stayID
 
@@ -119,9 +118,6 @@ func (s *Sites) regroup() *layout {
 	for _, m := range machines {
 		if a := s.accounts[m.Agent]; a != nil {
 			l.addPoll(m, a.Via)
-			if a.quickOnly() {
-				l.sites[m.site].mixed = true
-			}
 		}
 	}
 	for _, n := range s.cfg.Replica.State().Nodes() {

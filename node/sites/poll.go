@@ -32,7 +32,7 @@ func ValidLink(l *api.Link) bool {
 		!slices.ContainsFunc(l.Downloads, func(d api.LinkDownload) bool { return len(d.Key) > maxText || !valid(d.Bytes) })
 }
 
-// Polled takes what a poll from addr says about its link, which is nil for an agent of an earlier version. It
+// Polled takes what a poll from addr says about its link, which is nil if the agent does not count its traffic. It
 // returns the allowance of the agent's site, or nil if there is none.
 func (s *Sites) Polled(ctx context.Context, agent *api.Agent, addr string, link *api.Link) *api.Allowance {
 	at := s.placeOf(agent, addr, link)

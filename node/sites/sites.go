@@ -119,14 +119,6 @@ func (s *Sites) AgentsOf(name string) []string {
 	return nil
 }
 
-// Earlier reports whether an agent has only polled without a meter, as those up to 1fa3513 do.
-func (s *Sites) Earlier(agent string) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	a := s.accounts[agent]
-	return a != nil && !a.counted()
-}
-
 // RateLimits returns the caps of the site that an agent is in. Those in its own settings may be meant for another site.
 func (s *Sites) RateLimits(agent *api.Agent, now time.Time) (down, up api.Rate) {
 	l, st := s.current(), s.cfg.Replica.State()

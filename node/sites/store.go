@@ -86,7 +86,7 @@ func (a *account) saveAfter(limit int64) (wait time.Duration, needed bool) {
 	now, before := meter.Counts(a.Meter.Bytes), meter.Counts(was.Meter.Bytes)
 	age := a.time().Sub(was.time())
 	switch {
-	case age >= idleSave, a.Meter.Epoch != was.Meter.Epoch, a.Place.Router != was.Place.Router, a.quickOnly() != was.quickOnly():
+	case age >= idleSave, a.Meter.Epoch != was.Meter.Epoch, a.Place.Router != was.Place.Router:
 		return 0, true
 	case limit > 0 && (a.Via != was.Via || a.busy() != was.busy() || now.Total()-before.Total() >= max(limit/limitSteps, leastSaved)):
 		return 0, true

@@ -18,7 +18,7 @@ import (
 )
 
 // siteOf returns the site of an agent. If its router is not known, that is its label, or else the network from which
-// it connects. local holds the agent's own addresses; agents of old versions send none.
+// it connects. local holds the agent's own addresses; an agent that gets only its update may send none.
 func (t *Tracker) siteOf(id pki.Identity, addr string, local []string) string {
 	if site := cmp.Or(t.sites.Of(id.ID), t.siteLabel(id.ID)); site != "" {
 		return site

@@ -107,7 +107,7 @@ func (t *Tracker) homeNode(hash, region string) gossip.Member {
 func (t *Tracker) remoteSource(hash, region string) (first gossip.Member) {
 	standIn, origin := t.nodes.StandIn(region), t.payloads.Artifact(hash).OriginNode
 	for _, m := range t.nodes.AliveByID() {
-		if m.ID == standIn && m.Version == t.replica.Version { // one of 1.1.0 would pass announces back
+		if m.ID == standIn {
 			return m
 		}
 		if m.Region != region && (first.ID == "" && !t.nodes.OnDemand(m.ID) || m.ID == origin) {

@@ -1,8 +1,10 @@
 package view
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
+	"strings"
 	"time"
 
 	"redflag/api"
@@ -88,17 +90,39 @@ func (v *View) NarrowCourse(c *state.RemainingWork) {
 	}
 }
 
-// told applies Wait to what a node has told, or an agent has repeated. Old agents and log lines have no code.
+// told applies Wait to what a node has told, or an agent has repeated.
 func (v *View) told(w api.Waiting) api.Waiting {
 	if w.Reason == "" {
 		return w
 	}
 	rollout, _, _ := api.SplitCommandID(w.CommandID)
-	why := waits.Told(w.Code, w.Reason)
+	why := waits.Told(cmp.Or(w.Code, codeOf(w.Reason)), w.Reason)
 	why.Machine = w.Machine
 	why = v.Wait(why, rollout)
 	w.Reason, w.Machine = why.Reason, why.Machine
 	return w
+}
+
+// withheldPhrases has a part of each reason that Wait may withhold.
+var withheldPhrases = []struct {
+	part string
+	code api.WaitCode
+}{
+	{"the rollout is paused", waits.Stopped},
+	{"the rollout is halted", waits.Stopped},
+	{"is blocked, because", waits.Blocked},
+	{"to go on without it", waits.Broken},
+	{"has the turn", waits.Turn},
+}
+
+// codeOf returns the code of a reason that comes without one, as in a log line, if Wait may withhold that reason.
+func codeOf(reason string) api.WaitCode {
+	for _, p := range withheldPhrases {
+		if strings.Contains(reason, p.part) {
+			return p.code
+		}
+	}
+	return ""
 }
 
 // Hides reports whether the reader must not see a log line: one of another source, of an earlier owner, or with

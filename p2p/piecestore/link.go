@@ -17,8 +17,9 @@ import (
 // An agent shares an installed file through a hard link, instead of keeping a copy. The store never writes to such a
 // file: it belongs to the machine, whose programs may run it or change it.
 //
-// The link is called fileLink, and fileData is then empty. Agents up to 1.1.0 take that for an unfinished download,
-// and remove the directory in time. If the link were fileData, they would "repair" an edited file in place.
+// The link is called fileLink, and fileData is then empty. After a rollback of the agent, a binary without links takes
+// that for an unfinished download, and removes the directory in time. If the link were fileData, it would
+// "repair" an edited file in place.
 
 const (
 	fileLink     = "link"      // the hard link to the installed file
@@ -106,7 +107,7 @@ func (p *Payload) makeLink(path, link string) error {
 }
 
 // removeStaleLinks removes the links that a complete payload does not use. An interrupted LinkTo leaves them, and so does a
-// download by an agent of 1.1.0. After an error they only take disk space, until the payload is removed.
+// download by a binary without links. After an error they only take disk space, until the payload is removed.
 func removeStaleLinks(dir string) {
 	_ = os.Remove(filepath.Join(dir, fileNextLink))
 	if !isLinked(dir) {

@@ -107,7 +107,7 @@ func (s *Store) Load(h metainfo.Hash) (*Payload, error) {
 	if err := p.readBits(); err != nil {
 		return nil, err
 	}
-	if !p.IsComplete() && isLinked(p.dir) && p.hasValidStamp() { // an agent of 1.1.0 has cleared the bits
+	if !p.IsComplete() && isLinked(p.dir) && p.hasValidStamp() { // a binary without links has cleared the bits
 		return nil, errNoStamp
 	}
 	if !p.IsComplete() {

@@ -27,7 +27,7 @@ const (
 	Intended  ClaimState = 1 // the machine will fetch the piece, unless a neighbour has a better claim
 	Fetching  ClaimState = 2 // the machine has requested the piece from outside the site
 	// Confirmed acknowledges a neighbour's Intended claim. It is sent after the sender's own claims, so the receiver
-	// then knows all competing ones. Agents up to 1.0.0 ignore it, and never send it.
+	// then knows all competing ones. An agent that gets only its update may ignore it.
 	Confirmed ClaimState = 3
 )
 

@@ -27,7 +27,7 @@ type neighbour struct {
 	greeted bool
 	has     []bool
 	claims  map[int]*claim
-	news    map[int]ClaimState // claim changes not yet sent to the neighbour; nil for old versions
+	news    map[int]ClaimState // claim changes not yet sent to the neighbour; nil if it makes no claims
 
 	toConfirm map[int]bool // the neighbour's Intended claims that this machine has not confirmed yet
 	awaited   bool         // whether this machine waits for the neighbour's confirmations; false after a late one
@@ -58,7 +58,7 @@ func (d *Division) Join(id string) {
 }
 
 // HandshakeDone records that the handshake with a machine of the same site is complete. divides is true if that
-// machine supports claims; old versions do not.
+// machine supports claims; one that gets only its update may not.
 func (d *Division) HandshakeDone(id string, divides bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

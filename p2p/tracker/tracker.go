@@ -52,7 +52,7 @@ type Member struct {
 	// Local holds the member's addresses within its site. Only members of the same site get them.
 	Local []string
 	Left  int64 // bytes still missing
-	// Divides is true if the member divides the pieces with its neighbours. Members of old versions do not.
+	// Divides is true if the member divides the pieces with its neighbours. An agent that gets only its update may not.
 	Divides bool
 	// Neighbours is the number of members of the same site that this member is connected to.
 	Neighbours int

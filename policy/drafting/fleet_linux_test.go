@@ -19,6 +19,7 @@ import (
 	"redflag/api"
 	"redflag/internal/base/backoff"
 	"redflag/internal/testing/testwait"
+	"redflag/internal/wire/protocol"
 	"redflag/node/nodetest"
 	"redflag/trust/pki"
 )
@@ -116,7 +117,7 @@ func (f *fleet) enrol(id string, scan api.Inventory) *api.Client {
 }
 
 func (f *fleet) poll(ctx context.Context, node *api.Client, id string, reports ...api.Report) (resp api.PollResponse, err error) {
-	err = node.Do(ctx, http.MethodPost, "/v1/agents/"+id+"/poll", api.PollRequest{Activity: api.ActivityIdle, Reports: reports}, &resp)
+	err = node.Do(ctx, http.MethodPost, "/v1/agents/"+id+"/poll", api.PollRequest{Protocol: protocol.Current, Activity: api.ActivityIdle, Reports: reports}, &resp)
 	return resp, err
 }
 

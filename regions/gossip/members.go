@@ -20,7 +20,6 @@ type Member struct {
 	MeshAddr string // host:port
 	Version  string
 	// Started tells one run of a node from the next: it is the time of its start in Unix milliseconds.
-	// It is 0 for nodes of earlier versions.
 	Started int64
 	// API is the host:port of the node's API for operators; empty if other machines cannot
 	// reach it, or if the cluster's CA has not signed its certificate.

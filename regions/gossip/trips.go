@@ -18,8 +18,8 @@ type trips struct {
 	byID map[string][]time.Duration // the last keptTrips measurements
 }
 
-// AckPayload implements memberlist.PingDelegate.
-func (*trips) AckPayload() []byte { return oldPosition() }
+// AckPayload implements memberlist.PingDelegate. Any payload marks the answer as a real one.
+func (*trips) AckPayload() []byte { return []byte{1} }
 
 // NotifyPingComplete implements memberlist.PingDelegate. An answer that this node has made itself has no payload.
 func (t *trips) NotifyPingComplete(n *memberlist.Node, rtt time.Duration, payload []byte) {

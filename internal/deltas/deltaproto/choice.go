@@ -28,7 +28,6 @@ type Choice struct {
 	Speed   float64 // of the link, in bytes per second
 
 	// The rest matters only for the form.
-	Mixed    bool    // the site has an agent that knows only Quick, and its machines must share one delta
 	Memory   int64   // the bytes that the machine can spare
 	Zstd     bool    // the machine has that program
 	Slowness float64 // how many times as long as the usual one its processor takes; 0 if not known
@@ -73,7 +72,7 @@ func (c Choice) PrefersCompact(size, saving int64) bool {
 
 // compactPays reports whether the second format is possible, and its saving worth some time of the usual processor.
 func (c Choice) compactPays(saving int64, work time.Duration) bool {
-	if c.Mixed || c.Memory < rebuild.OwnMemory {
+	if c.Memory < rebuild.OwnMemory {
 		return false
 	}
 	seconds := work.Seconds()

@@ -27,7 +27,6 @@ func TestFormOfAMachine(t *testing.T) {
 		"slow processor":           {func(c *Choice) { c.Slowness = 5 }, Quick},
 		"slow processor, metered":  {func(c *Choice) { c.Slowness = 5; c.Metered = true }, smallest},
 		"slow processor, always":   {func(c *Choice) { c.Slowness = 5; c.Mode = api.DeltasAlways }, smallest},
-		"an earlier neighbour":     {func(c *Choice) { c.Mixed = true; c.Metered = true }, Quick},
 		"little memory":            {func(c *Choice) { c.Memory = 320 << 20 }, Compact},
 		"hardly any memory":        {func(c *Choice) { c.Memory = 50 << 20 }, Quick},
 	} {

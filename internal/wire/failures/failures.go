@@ -1,6 +1,6 @@
 // Package failures has the words in the message of a failure that agents write and others look for.
 //
-// They must never change, because nodes keep the messages of earlier agents.
+// They must never change, because stored commands have these messages.
 package failures
 
 import (

@@ -48,8 +48,8 @@ func Text(version string) string {
 	return version
 }
 
-// AgentNumber returns the version that an agent prints, or "0" if that has no order. Versions
-// before 1.0.0 print a commit, which may begin with any number.
+// AgentNumber returns the version that an agent prints, or "0" if that has no order. An agent
+// may print a commit, which may begin with any number.
 func AgentNumber(printed string) string {
 	if trust.CheckVersion(printed) != nil || !strings.Contains(printed, ".") {
 		return "0"
@@ -61,4 +61,19 @@ func AgentNumber(printed string) string {
 func AgentAtLeast(printed, version string) bool {
 	order, err := trust.CompareVersions(AgentNumber(printed), version)
 	return err == nil && order >= 0
+}
+
+// packageName is the name of RedFlag's own deb and rpm packages.
+const packageName = "redflag"
+
+// IsAhead reports whether a package is RedFlag's own, in a version that may be newer than the one that a node prints. Its
+// agent might not work with that node. An empty or unreadable version of either counts as ahead.
+func IsAhead(name, version, node string) bool {
+	if name != packageName {
+		return false
+	}
+	if i := strings.LastIndex(version, "-"); i >= 0 { // the package's revision
+		version = version[:i]
+	}
+	return !AgentAtLeast(node, version)
 }

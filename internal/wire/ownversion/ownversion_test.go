@@ -34,3 +34,22 @@ func TestAdoptedVersionIsOlderThanAll(t *testing.T) {
 		require.Equal(t, 1, order, next)
 	}
 }
+
+func TestIsAhead(t *testing.T) {
+	for _, c := range []struct {
+		version, node string
+		ahead         bool
+	}{
+		{"2.1.0-1", "2.1.0", false},
+		{"2.1.0-2", "2.1.0.20270105093000+g1a2b3c4d", false},
+		{"2.9.0-1", "2.10.0", false},
+		{"2.1.1-1", "2.1.0", true},
+		{"2.1.0.20270105093000+g1a2b3c4d-1", "2.1.0", true},
+		{"2.1.0-1", "", true},
+		{"2.1.0-1", "9a2b3c4", true},
+		{"1:2.0~rc1-1", "2.1.0", true},
+	} {
+		require.Equal(t, c.ahead, IsAhead("redflag", c.version, c.node), "%+v", c)
+	}
+	require.False(t, IsAhead("openssl", "9.0.0-1", "2.1.0"))
+}

@@ -1,37 +1,36 @@
-// Package protocol numbers what agents and nodes can do in a poll. Each side sends its number, and the other compares
-// it with these constants.
+// Package protocol numbers what agents and nodes can do in a poll, and says which number each kind of command needs.
+// Each side sends its number.
 //
 // A feature must never be guessed from the absence of a field.
 package protocol
 
-// The history of the number.
-const (
-	// First is that of agents up to 1fa3513. They work on one command at a time, begin it at once, and count no traffic.
-	First = 1
-	// Terms is that of b90709c. Such an agent announces its changes, follows api.Terms, applies deltas of compressed
-	// files, and knows monthly windows and freezes. It says so with api.QueryAnnounces.
-	Terms = 2
-	// Calendars is the first number that is sent. Such an agent names the codes of its waits, its time zone and its own
-	// windows. It knows windows on a date, after a monthly day, and in its own zone. It applies deltas that look
-	// into zip files. It enforces the limit of a role that signs only patch sets, and knows withdrawals.
-	Calendars = 3
-	// Releases is the number from which an agent skips the indexes of a patch set that are for other releases, and
-	// reports api.PatchVersions. It obeys the stops of a node that is cut off.
-	Releases = 4
-	// Restarts is the number from which an agent restarts the services of api.Install.Restart.
-	Restarts = 5
-	// Fixes is the number from which an agent follows api.Terms.IgnoreWindowsUntil.
-	Fixes = Restarts
-	// Exclusions is the number from which an agent keeps the packages back that are excluded on its machine.
-	Exclusions = Restarts
-	// EarlyDownloads is the number from which an agent follows api.Terms.DownloadEarly.
-	EarlyDownloads = Restarts
-	// StoresOnce is the number from which an agent on Linux installs an uncompressed file without a copy.
-	StoresOnce = Restarts
+import "redflag/api"
 
-	// Current is the number of this version.
-	Current = Restarts
+// Current is the number of this version. It rises when agents learn something that a node must know of.
+const Current = 5
+
+// The numbers that never change. docs/reference/agent-update.md has what they promise.
+const (
+	// First is the number of an agent that sends none. It begins a command at once, and announces nothing.
+	First = 1
+	// Announcing is the number from which an agent asks before it changes its machine, and follows api.Terms.
+	Announcing = 2
+	// AllCommands is the number from which an agent gets more than its update, and its scans count. It does not
+	// follow Current: a command that needs more gets a case in Lowest.
+	AllCommands = 5
 )
+
+// Lowest returns the lowest number with which an agent carries out a kind of command correctly.
+func Lowest(kind api.Kind) int {
+	if kind == api.KindUpdateAgent {
+		return First
+	}
+	return AllCommands
+}
+
+// UpdateOnly reports whether an agent with a number gets nothing but its update. The number 0 stands for an agent that
+// no node has seen, which is taken to be current.
+func UpdateOnly(number int) bool { return number != 0 && number < AllCommands }
 
 // LevelWithdrawals is the level of the log from which nodes follow withdrawals, and the limit of a role that signs only
 // patch sets. Signers ask for it, because earlier nodes accept such metadata and ignore both.
@@ -55,13 +54,10 @@ const LevelEarlyDownloads = 13
 // LevelExclusions is the level of the log from which nodes know exclusions.
 const LevelExclusions = 13
 
-// Of returns the number of the other side: the one that it has sent, or else by whether it knows the features of Terms.
-func Of(sent int, terms bool) int {
-	switch {
-	case sent >= Calendars:
-		return sent
-	case terms:
-		return Terms
+// Of returns the number of an agent from the one that it has sent, and from whether its poll has api.QueryAnnounces.
+func Of(sent int, announces bool) int {
+	if announces {
+		return max(sent, Announcing)
 	}
-	return First
+	return max(sent, First)
 }

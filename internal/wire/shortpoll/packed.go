@@ -31,8 +31,8 @@ const (
 func Dictionary(scan *api.Inventory) []byte {
 	var updates [][]byte
 	for _, u := range scan.Trim().Updates {
-		u.Vendor = ""           // earlier nodes do not keep it
-		u.NeedsExcluded = ""    // nor this
+		// Both sides must leave out the same fields, so these stay out.
+		u.Vendor, u.NeedsExcluded = "", ""
 		b, _ := json.Marshal(u) // it has only strings, numbers and flags
 		updates = append(updates, b)
 	}

@@ -45,7 +45,7 @@ func Repeatable(req *api.PollRequest) api.PollRequest {
 func Lasting(resp *api.PollResponse) api.PollResponse {
 	return api.PollResponse{
 		Nodes: resp.Nodes, StartSpread: resp.StartSpread, CutOff: resp.CutOff, Waiting: resp.Waiting, Soak: resp.Soak,
-		Index: resp.Index, Repeat: resp.Repeat, Allowance: resp.Allowance, Protocol: resp.Protocol, MixedSite: resp.MixedSite,
+		Index: resp.Index, Repeat: resp.Repeat, Allowance: resp.Allowance, Protocol: resp.Protocol,
 		Search: resp.Search,
 	}
 }
@@ -55,7 +55,6 @@ func HasNews(resp *api.PollResponse) bool {
 	rest := *resp
 	rest.Nodes, rest.StartSpread, rest.CutOff, rest.Waiting, rest.Soak = nil, 0, false, nil, nil
 	rest.Index, rest.Repeat, rest.NextPoll, rest.Now, rest.Allowance, rest.Protocol = 0, "", 0, time.Time{}, nil, 0
-	rest.MixedSite = false
 	rest.Search = 0
 	fields := reflect.ValueOf(&rest).Elem() // so that a new field cannot be forgotten
 	for i := range fields.NumField() {      //nolint:modernize // Fields describes each of them, which takes most of the time

@@ -15,6 +15,18 @@ const Horizon = 400 * 24 * time.Hour
 // AnyZone as the zone of a machine gives a calendar that is open whenever that of some zone may be.
 const AnyZone = "any"
 
+// unnamedZone is the zone of a machine whose agent is too old to name one. Its local windows count as UTC, because the
+// agent's update would otherwise wait for ever. Its local freezes last for as long as they do anywhere.
+const unnamedZone = "unnamed"
+
+// ZoneOf returns the zone in which the calendars of an agent count, by its poll.
+func ZoneOf(p *api.Presence) string {
+	if p.Machine.Zone == "" && protocol.UpdateOnly(p.Protocol) {
+		return unnamedZone
+	}
+	return p.Machine.Zone
+}
+
 // Calendar says when a command may change its machine: while each list of windows has an open one, and no freeze lasts.
 type Calendar struct {
 	lists  [3]windows
@@ -71,9 +83,9 @@ func WithLiftEnd(plan api.Plan, created time.Time) api.Plan {
 }
 
 // LiftEnd returns until when a plan lifts the windows for an agent with a number of package protocol; zero if it does not.
-// An agent that no node has seen is taken to be of this version.
+// An agent that gets only its update would keep to the windows of its settings anyway.
 func LiftEnd(plan *api.Plan, number int) time.Time {
-	if number != 0 && number < protocol.Fixes {
+	if protocol.UpdateOnly(number) {
 		return time.Time{}
 	}
 	return plan.IgnoreWindowsUntil
@@ -82,6 +94,9 @@ func LiftEnd(plan *api.Plan, number int) time.Time {
 func listOf(code api.WaitCode, all []api.Window, zone string) windows {
 	if len(all) == 0 || (zone == AnyZone && slices.ContainsFunc(all, isLocal)) {
 		return windows{}
+	}
+	if zone == unnamedZone {
+		zone = "UTC"
 	}
 	return windows{code, InZone(all, zone)}
 }
@@ -137,7 +152,7 @@ func (c *Calendar) closed(t time.Time) api.Wait {
 		switch {
 		case !c.counts(list, t):
 		case len(list.all) == 0:
-			return For(Unsupported)
+			return Because(Unsupported, "its window cannot be read, or the time zone of the machine is not known; use a window with a named zone")
 		case !api.WindowsOpen(list.all, t):
 			return For(list.code)
 		}

@@ -1,6 +1,6 @@
 package waits
 
-// MayNotChange is in the failure of each agent, also a released one, that lacks the permission to install packages.
+// MayNotChange is in the failure of each agent that lacks the permission to install packages.
 const MayNotChange = "the service of the agent may not change the system"
 
 // AllowPatching says how such an agent gets the permission.

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"redflag/api"
+	"redflag/internal/wire/protocol"
 )
 
 // The codes of waits. Operators' programs read them, so they never change.
@@ -84,7 +85,7 @@ var table = map[api.WaitCode]struct {
 	Degraded:    {api.EndsByPerson, "the machine is degraded"},
 	Missing:     {api.EndsByPerson, "no running node has a file, and no machine can bring it"},
 	Never:       {api.EndsByPerson, "its windows are not open together again; change them, or abort the rollout"},
-	Unsupported: {api.EndsByPerson, "the agent cannot follow its window; upgrade the agent, or use a weekly or monthly window with a named zone"},
+	Unsupported: {api.EndsByPerson, "the agent is too old for this command; update it: redflag agents update"},
 }
 
 // Codes returns all codes.
@@ -105,6 +106,26 @@ func Because(code api.WaitCode, reason string) api.Wait {
 // Of returns a wait as a node tells it about a command.
 func Of(commandID string, w api.Wait) api.Waiting {
 	return api.Waiting{CommandID: commandID, Reason: w.Reason, Code: w.Code, Machine: w.Machine}
+}
+
+// Told returns the wait that an agent or a node has told. Without a code it counts as a closed gate.
+func Told(code api.WaitCode, reason string) api.Wait { return Because(cmp.Or(code, Gate), reason) }
+
+// OfCommand returns the wait of a command as a node has listed it.
+func OfCommand(c *api.Command) api.Wait {
+	if c.Wait == nil {
+		return api.Wait{}
+	}
+	return *c.Wait
+}
+
+// TooOld returns the wait of a kind of command on an agent with a number of package protocol, or no wait if the agent
+// can carry it out. An agent that no node has seen has the number 0, and is taken to be current.
+func TooOld(kind api.Kind, number int) api.Wait {
+	if number == 0 || number >= protocol.Lowest(kind) {
+		return api.Wait{}
+	}
+	return For(Unsupported)
 }
 
 // IsCalendar reports whether a Calendar gives a code.

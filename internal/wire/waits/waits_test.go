@@ -18,11 +18,8 @@ func TestManualHasEveryCode(t *testing.T) {
 	}
 }
 
-func TestSentencesOfEarlierVersionsGetTheirCodes(t *testing.T) {
-	for _, code := range []api.WaitCode{RolloutWindow, Window, OwnWindow, FetchWindow, Freeze, Retry, Busy, NoNode} {
-		require.Equal(t, code, Told("", For(code).Reason).Code)
-	}
-	require.Equal(t, Hold, Told("", "held by till: the window of the shop is open").Code)
+func TestToldKeepsTheWordsOfAnUnknownWait(t *testing.T) {
+	require.Equal(t, api.Wait{Code: Gate, Reason: "something", EndsBy: api.EndsByMachines}, Told("", "something"))
 	require.Equal(t, Other, Told("of_a_later_version", "something").Code)
 }
 
@@ -60,19 +57,6 @@ func TestCalendar(t *testing.T) {
 		} else {
 			require.Equal(t, tc.next, next.UTC().Format("01-02 15:04"), name)
 			require.Zero(t, c.Closed(next), name)
-		}
-	}
-}
-
-func TestEarlierAgentsGetFormsThatTheyKnow(t *testing.T) {
-	now := time.Date(2027, 1, 4, 12, 0, 0, 0, time.UTC)
-	for _, windows := range []string{"2027-01-09 02:00-05:00", "second tue +5 22:00-01:00 Europe/Berlin", "03:00-04:00 local", "2026-01-03 02:00-05:00; mon 02:00-05:00"} {
-		s := settings(windows, "2027-02-01..2027-02-20 local")
-		old := OldSettings(s, now)
-		require.False(t, HasNewForms(old), windows)
-		want, got := NewCalendar(api.KindInstall, false, nil, s, api.Machine{}), NewCalendar(api.KindInstall, false, nil, old, api.Machine{})
-		for at := now; at.Before(now.AddDate(0, 4, 0)); at = at.Add(time.Hour) {
-			require.Equal(t, want.Closed(at).Code == "", got.Closed(at).Code == "", "%s at %s", windows, at)
 		}
 	}
 }

@@ -119,16 +119,16 @@ type scanRecord struct {
 	// Either its package lists are damaged, or its new inventory has not arrived yet.
 	Doubt  bool    `cbor:"5,keyasint,omitempty"`
 	Spells []spell `cbor:"6,keyasint,omitempty"`
-	// Strict is when the first scan was checked for caveats. Earlier versions of RedFlag did not do that.
+	// Strict is when the first scan was checked for caveats. Stored records may begin before that.
 	Strict int64 `cbor:"7,keyasint,omitempty"`
 	// Restart is since when the machine has lacked the updates that now wait for a restart; 0 if none wait.
 	Restart int64 `cbor:"8,keyasint,omitempty"`
-	// Enrolled tells the machine from others with the same ID, in Unix microseconds. Earlier versions left it 0.
+	// Enrolled tells the machine from others with the same ID, in Unix microseconds. It may be 0 in stored records.
 	Enrolled int64 `cbor:"9,keyasint,omitempty"`
 	Revoked  int64 `cbor:"10,keyasint,omitempty"`
 	// Former has the last records of the machines that had the ID before, oldest first.
 	Former []scanRecord `cbor:"11,keyasint,omitempty"`
-	// Fixed is when the last gap ended. Earlier versions left it 0.
+	// Fixed is when the last gap ended. It may be 0 in stored records.
 	Fixed int64 `cbor:"12,keyasint,omitempty"`
 }
 

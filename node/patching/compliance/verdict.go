@@ -74,7 +74,7 @@ func (h *history) machines(a *api.Agent, exceptions []api.Acceptance) (all []mac
 	return all
 }
 
-// beginAtEnrolment shortens the gaps of a machine without a known predecessor. Earlier versions let a machine inherit
+// beginAtEnrolment shortens the gaps of a machine without a known predecessor. Stored records let a machine inherit
 // all gaps of the one that it replaced, even those that it never had.
 func (m *machine) beginAtEnrolment() {
 	for i := range m.gaps {
@@ -181,14 +181,14 @@ func (m *machine) caveat(at int64) api.Caveat {
 	case sp.Cause.Blind():
 		return sp.Caveat
 	case len(kept) > 0:
-		return api.Caveat{Cause: api.CaveatKeptBack, Reason: someOf(kept)}
+		return api.Caveat{Cause: api.CaveatKeptBack, Reason: text.Some(kept, len(kept), maxNamed)}
 	case sp.Cause == api.CaveatRestart, sp.Cause == api.CaveatUnjudged:
 		return sp.Caveat
 	case packages > len(accepted):
 	case sp.Cause != "":
 		return sp.Caveat
 	case m.knownAt(at):
-		return api.Caveat{Cause: allAccepted, Reason: someOf(accepted)}
+		return api.Caveat{Cause: allAccepted, Reason: text.Some(accepted, len(accepted), maxNamed)}
 	default:
 		return m.oldScan(at)
 	}
@@ -208,7 +208,3 @@ func (m *machine) oldScan(at int64) api.Caveat {
 const noLimit = float64(maxDays)
 
 func isOverdue(seconds int64, limitDays float64) bool { return float64(seconds) > limitDays*day }
-
-func someOf(names []string) string {
-	return text.Some(names, len(names), maxNamed)
-}

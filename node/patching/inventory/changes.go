@@ -131,7 +131,7 @@ func (inv *Inventory) Changes(ctx context.Context, agent string) (all []Change, 
 		}
 		all, last = append(all, one), c.To
 	}
-	// A node of an earlier version stores lists without their changes.
+	// A stored list may lack its changes.
 	if before != nil && breaks(mark(before.Digest), before.changed) && before.changed.After(all[len(all)-1].At) {
 		all = append(all, Change{At: before.changed, Incomplete: true})
 	}

@@ -54,7 +54,7 @@ type list struct {
 	Dictionary string  `cbor:"1,keyasint"`
 	Packages   numbers `cbor:"2,keyasint"`
 	Digest     string  `cbor:"3,keyasint"`
-	// Enrolled tells the machine from others with the same ID, in Unix microseconds. Earlier versions left it 0.
+	// Enrolled tells the machine from others with the same ID, in Unix microseconds. It may be 0 in stored lists.
 	Enrolled int64 `cbor:"4,keyasint,omitempty"`
 
 	changed time.Time
@@ -131,7 +131,7 @@ func (inv *Inventory) listSince(agent string, enrolled time.Time) (*list, []api.
 	if l == nil || cmp.Or(l.Enrolled, l.changed.UnixMicro()) >= enrolled.UnixMicro() {
 		return l, dictionary
 	}
-	// Earlier versions have not stored a list again if the new machine had the same. A revocation deletes the scan.
+	// A list without Enrolled may be that of a new machine which had the same. A revocation deletes the scan.
 	if l.Enrolled == 0 {
 		if _, scanned := inv.replica.State().Inventory(agent); scanned {
 			return l, dictionary

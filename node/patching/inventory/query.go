@@ -119,8 +119,8 @@ func (q *query) each(l *list, dictionary []api.Package, f func(use *api.PackageU
 	return d
 }
 
-// sourceVersionsOf returns the versions in a list's source entries, by the names of the entries. An agent
-// of an earlier version sends none.
+// sourceVersionsOf returns the versions in a list's source entries, by the names of the entries. A stored
+// list may have none.
 func sourceVersionsOf(l *list, dictionary []api.Package) map[string]string {
 	versions := map[string]string{}
 	for i := range l.Packages.below(len(dictionary)) {

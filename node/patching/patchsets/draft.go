@@ -16,7 +16,9 @@ import (
 	"redflag/consensus/state"
 	"redflag/internal/base/telemetry"
 	"redflag/internal/distro/sources"
+	"redflag/internal/wire/ownversion"
 	"redflag/node/access"
+	"redflag/node/presence"
 	"redflag/node/web"
 )
 
@@ -46,11 +48,7 @@ func (p *PatchSets) Draft(r *http.Request, req api.PatchDraftRequest) (any, erro
 	if err := req.Selector.Validate(); err != nil {
 		return nil, err
 	}
-	sha512, err := api.ParseBool(cmp.Or(r.URL.Query().Get(querySHA512), "false"))
-	if err != nil {
-		return nil, api.Errorf(api.CodeInvalid, "%s must be true or false", querySHA512)
-	}
-	req, err = p.withinScope(r.Context(), req)
+	req, err := p.withinScope(r.Context(), req)
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +66,7 @@ func (p *PatchSets) Draft(r *http.Request, req api.PatchDraftRequest) (any, erro
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), draftTime) // it keeps the correlation ID
 		go func() {
 			defer cancel()
-			out, err := p.make(ctx, req, sha512, func(done, total int) {
+			out, err := p.make(ctx, req, func(done, total int) {
 				p.mu.Lock()
 				defer p.mu.Unlock()
 				d.out.Done, d.out.Total = done, total
@@ -124,7 +122,7 @@ func (p *PatchSets) forgetDrafts() bool {
 }
 
 // make fetches the indexes that the selected machines use, and lists their updates.
-func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, sha512 bool, progress func(done, total int)) (api.PatchDraft, error) {
+func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, progress func(done, total int)) (api.PatchDraft, error) {
 	out := api.PatchDraft{Ready: true, Pending: []api.PatchPending{}, Set: api.PatchSet{Packages: []api.PatchPackage{}}}
 	var lacks *missingUpdates
 	var err error
@@ -134,7 +132,7 @@ func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, sha512 
 	case req.Base != "":
 		lacks, err = p.fromBase(ctx, req, &out)
 	default:
-		lacks, err = p.fromSources(ctx, req, &out, sha512, progress)
+		lacks, err = p.fromSources(ctx, req, &out, progress)
 	}
 	if err := cmp.Or(ctx.Err(), err); err != nil {
 		return out, err
@@ -144,6 +142,7 @@ func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, sha512 
 			return out, err
 		}
 	}
+	out.OldestNode = p.Nodes.OldestVersion()
 	out.Agents = lacks.agents
 	out.Unscanned = lacks.agents - lacks.scanned
 	out.Failed = lacks.failed
@@ -159,6 +158,10 @@ func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, sha512 
 			}
 			continue
 		}
+		if ownversion.IsAhead(u.Name, u.Candidate, out.OldestNode) {
+			out.AheadOfNodes = append(out.AheadOfNodes, u.Name+" "+u.Candidate)
+			continue
+		}
 		u.Unchecked = lacks.uncheckedOn(u)
 		for _, file := range u.files() {
 			out.Set.Packages = append(out.Set.Packages, api.PatchPackage{Name: u.Name, Arch: u.Arch, Version: u.Candidate, Security: u.Security, Content: file})
@@ -171,19 +174,30 @@ func (p *PatchSets) make(ctx context.Context, req api.PatchDraftRequest, sha512 
 	out.Unsure = slices.Compact(out.Unsure)
 	out.MayNotPatch = p.Presence.MayNotPatch(ctx, req.Selector)
 	lacks.ungroup(out.MayNotPatch)
+	lacks.ungroup(p.outdatedAgents())
 	out.Groups = lacks.groupsOf(p.Presence.OnlineIDs(ctx))
 	out.NoSafetyNet = p.Presence.NoSafetyNet(ctx, req.Selector)
 	return out, out.Set.Validate()
 }
 
+// outdatedAgents returns the agents that would not get a rehearsal, sorted.
+func (p *PatchSets) outdatedAgents() (ids []string) {
+	st := p.Replica.State()
+	for _, a := range st.AgentsOf(presence.Outdated(st)) {
+		ids = append(ids, a.ID)
+	}
+	slices.Sort(ids)
+	return ids
+}
+
 // fromSources gives a draft the indexes that the machines' sources have now, and returns what the machines lack of them.
-func (p *PatchSets) fromSources(ctx context.Context, req api.PatchDraftRequest, out *api.PatchDraft, sha512 bool, progress func(done, total int)) (*missingUpdates, error) {
+func (p *PatchSets) fromSources(ctx context.Context, req api.PatchDraftRequest, out *api.PatchDraft, progress func(done, total int)) (*missingUpdates, error) {
 	lacks := p.missingUpdates(req.Selector, nil)
 	files, err := p.filesWith(req.Supplied)
 	if err != nil {
 		return nil, err
 	}
-	if err := p.freeze(ctx, files, lacks, &out.Set, sha512, progress); err != nil {
+	if err := p.freeze(ctx, files, lacks, &out.Set, progress); err != nil {
 		return nil, err
 	}
 	frozen := out.Set.Indexes
@@ -199,13 +213,13 @@ func (p *PatchSets) fromSources(ctx context.Context, req api.PatchDraftRequest, 
 }
 
 // freeze gives a set the indexes of the machines' sources, and fails if there is none.
-func (p *PatchSets) freeze(ctx context.Context, files sources.Mirror, lacks *missingUpdates, set *api.PatchSet, sha512 bool, progress func(done, total int)) error {
+func (p *PatchSets) freeze(ctx context.Context, files sources.Mirror, lacks *missingUpdates, set *api.PatchSet, progress func(done, total int)) error {
 	if len(lacks.sources) == 0 {
 		return api.Errorf(api.CodeConflict, "the repositories of these machines are not known").
 			WithHint("scan the machines first: redflag patches scan")
 	}
 	set.Frozen = time.Now().UTC()
-	set.Indexes, set.Skipped = p.freezeAll(ctx, files, lacks, sha512, progress)
+	set.Indexes, set.Skipped = p.freezeAll(ctx, files, lacks, progress)
 	if len(set.Indexes) == 0 {
 		first := set.Skipped[0]
 		return api.Errorf(api.CodeUnavailable, "none of %d repositories can be fetched, such as %s: %s", len(set.Skipped), first.URL, first.Reason)
@@ -226,7 +240,7 @@ var errTooMany = fmt.Errorf("a patch set has the %d repositories that most machi
 
 // freezeAll fetches the indexes of the machines' package sources, sorted by URL. Those that cannot
 // be fetched are skipped: their packages stay as they are.
-func (p *PatchSets) freezeAll(ctx context.Context, files sources.Mirror, lacks *missingUpdates, sha512 bool, progress func(done, total int)) (frozen []api.FrozenIndex, skipped []api.SkippedSource) {
+func (p *PatchSets) freezeAll(ctx context.Context, files sources.Mirror, lacks *missingUpdates, progress func(done, total int)) (frozen []api.FrozenIndex, skipped []api.SkippedSource) {
 	var work errgroup.Group
 	work.SetLimit(maxFreezing)
 	var mu sync.Mutex
@@ -237,7 +251,7 @@ func (p *PatchSets) freezeAll(ctx context.Context, files sources.Mirror, lacks *
 			var lists []api.SkippedSource
 			err := errTooMany
 			if rank < api.MaxPatchIndexes {
-				index, lists, err = sources.OfIndex(url).Freeze(ctx, usersFiles{files, sha512, lacks.sources[url].users, p.Earlier}, url, lacks.sources[url].lists)
+				index, lists, err = sources.OfIndex(url).Freeze(ctx, files, url, lacks.sources[url].lists)
 			}
 			mu.Lock()
 			defer mu.Unlock()

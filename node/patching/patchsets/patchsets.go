@@ -71,8 +71,6 @@ type Config struct {
 	Installed func(agent, name, arch string) string
 	// OnApproval is called with the newest approved set, once.
 	OnApproval func(*api.PatchSet)
-	// Earlier reports whether an agent runs a version up to 1fa3513.
-	Earlier func(agent string) bool
 	// Visible is that of package metadata.
 	Visible func(context.Context) func(name, version string) bool
 	Logger  hclog.Logger

@@ -111,7 +111,7 @@ func crosses(header *sources.Release, system api.OSFacts) bool {
 		return false
 	case system.Codename != "":
 		return sources.OtherRelease(header.Origin, header.Codename, system.Codename)
-	case system.ID == "ubuntu": // earlier agents report no codename
+	case system.ID == "ubuntu": // a stored scan may have no codename
 		return cmp.Or(header.Version, system.Version) != system.Version
 	}
 	_, codename, _ := strings.Cut(strings.TrimSuffix(system.Name, ")"), "(") // as in "Debian GNU/Linux 12 (bookworm)"

@@ -18,7 +18,7 @@ func (p *PatchSets) Routes() []web.Route {
 			Out: []api.PatchBlock{}, Query: []string{"select"},
 		}},
 		{Pattern: "GET /v1/exclusions", Caller: web.Operators, Sight: web.Scoped, Handler: p.Exclusions, Doc: web.Doc{
-			ID: "listExclusions", Summary: "The exclusions in force, with the agents that are too old to obey them. They are created and ended as acceptances.",
+			ID: "listExclusions", Summary: "The exclusions in force. They are created and ended as acceptances.",
 			Out: []api.Exclusion{}, Query: []string{"select"},
 		}},
 		{Pattern: "GET /v1/patchsets/days", Caller: web.Operators, Handler: p.Days, Doc: web.Doc{
@@ -55,7 +55,7 @@ func (p *PatchSets) Routes() []web.Route {
 		}},
 		{Pattern: "POST /v1/patchsets/draft", Caller: web.Operators, Sight: web.Scoped, Handler: web.WithBody(p.Draft), Doc: web.Doc{
 			ID: "draftPatchSet", Summary: "Freeze the repositories of machines, and list their missing updates. Repeat the request until the answer is ready.",
-			In: api.PatchDraftRequest{}, Out: api.PatchDraft{}, Query: []string{querySHA512},
+			In: api.PatchDraftRequest{}, Out: api.PatchDraft{}, Query: []string{"sha512"},
 		}},
 		{Pattern: "GET /v1/patchsets/files/{sha256}", Caller: web.Operators, Sight: web.Scoped, Handler: p.File, Doc: web.Doc{
 			ID: "getFrozenFile", Summary: "An index or a list of packages from a draft",

@@ -36,7 +36,7 @@ func (p *PatchSets) forUpgrade(ctx context.Context, req api.PatchDraftRequest, o
 	if len(lacks.groups) == 0 && len(out.NotUpgraded) > 0 {
 		return nil, noneToUpgrade(out.NotUpgraded)
 	}
-	if err := p.freeze(ctx, draftFiles{Mirror: p.Mirror}, lacks, &out.Set, false, progress); err != nil {
+	if err := p.freeze(ctx, draftFiles{Mirror: p.Mirror}, lacks, &out.Set, progress); err != nil {
 		return nil, err
 	}
 	return lacks, nil
