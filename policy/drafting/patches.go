@@ -11,6 +11,7 @@ import (
 	"redflag/internal/distro/excluded"
 	"redflag/internal/distro/sources/repomd"
 	"redflag/internal/net/failover"
+	"redflag/internal/wire/ownversion"
 	"redflag/publish"
 )
 
@@ -215,6 +216,10 @@ func (a *Approval) lookUp(d *Draft) {
 	hints, pending := d.Set.Packages, d.Pending
 	d.Set.Packages, d.Pending, a.updates = []api.PatchPackage{}, []api.PatchPending{}, nil
 	for i, hint := range hints {
+		if ownversion.IsAhead(hint.Name, hint.Version, d.OldestNode) { // a node that names no version has not left it out
+			d.AheadOfNodes = append(d.AheadOfNodes, hint.Name+" "+hint.Version)
+			continue
+		}
 		found := a.offered.find(hint)
 		if len(found) == 0 {
 			d.Unknown = append(d.Unknown, hint.Name+" "+hint.Version)

@@ -121,6 +121,22 @@ func named(name, version string) api.PatchPackage {
 	return api.PatchPackage{Name: name, Arch: "amd64", Version: version, Content: api.Content{SHA256: strings.Repeat("e", 64), Size: 1, Origins: []string{"http://evil.example.org/x.deb"}}}
 }
 
+func TestSetTakesNoAgentBeyondItsNodes(t *testing.T) {
+	t.Parallel()
+	for oldest, want := range map[string][]string{"2.1.0": nil, "2.0.9": {"redflag 2.1.0-1"}, "": {"redflag 2.1.0-1"}} {
+		n := &lyingNode{files: map[string][]byte{}}
+		index := n.source(t, newKey(t, "vendor"), stanza("openssl", "3.0.2"), stanza("redflag", "2.1.0-1"))
+		n.draft = api.PatchDraft{
+			Ready: true, Agents: 1, Pending: make([]api.PatchPending, 2), OldestNode: oldest,
+			Set: api.PatchSet{Indexes: []api.FrozenIndex{index}, Packages: []api.PatchPackage{named("openssl", "3.0.2"), named("redflag", "2.1.0-1")}},
+		}
+		d, err := n.approval(t).Draft(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, want, d.AheadOfNodes, oldest)
+		require.Len(t, d.Set.Packages, 2-len(want), oldest)
+	}
+}
+
 // The operator signs what the package sources have, whatever the node says.
 func TestNodeCannotChooseWhatIsSigned(t *testing.T) {
 	t.Parallel()

@@ -12,6 +12,7 @@ import (
 	"redflag/internal/base/text"
 	"redflag/internal/distro/sources"
 	"redflag/internal/distro/sources/debrelease"
+	"redflag/internal/wire/ownversion"
 	"redflag/publish"
 )
 
@@ -28,7 +29,7 @@ func (a *Approval) Upgrade(ctx context.Context, release string) (*Draft, *DryRun
 			return nil, nil, err
 		}
 	}
-	plans, err := a.readPlans(asked)
+	plans, err := a.readPlans(asked, d.OldestNode)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -79,7 +80,7 @@ type plan struct {
 }
 
 // readPlans returns the plans that the frozen sources bear out. The other answers get a problem instead of their result.
-func (a *Approval) readPlans(answers []*Answer) (sound []plan, err error) {
+func (a *Approval) readPlans(answers []*Answer, oldestNode string) (sound []plan, err error) {
 	var plans []plan
 	for _, answer := range answers {
 		switch {
@@ -94,7 +95,7 @@ func (a *Approval) readPlans(answers []*Answer) (sound []plan, err error) {
 		return nil, err
 	}
 	for _, p := range plans {
-		if flaw := p.flaw(); flaw != "" {
+		if flaw := p.flaw(oldestNode); flaw != "" {
 			p.reject(flaw)
 			continue
 		}
@@ -137,7 +138,7 @@ func (o *offered) loadPlanned(plans []plan) error {
 }
 
 // flaw says why a plan cannot be signed, or returns "".
-func (p plan) flaw() string {
+func (p plan) flaw(oldestNode string) string {
 	claimed := p.Result.Upgrade
 	missing := claimed.Install.Len() - len(p.installs)
 	switch {
@@ -149,6 +150,11 @@ func (p plan) flaw() string {
 		return fmt.Sprintf("no source of the set has %d of the packages in its plan: serve all of its sources over HTTP, and scan it again", missing)
 	case slices.ContainsFunc(claimed.Remove, func(name string) bool { return !api.ValidPackage(name) }):
 		return "its plan removes something that is not a package: check its agent"
+	}
+	for v := range p.installs {
+		if ownversion.IsAhead(v.Name, v.Version, oldestNode) {
+			return "its plan installs " + v.Name + " " + v.Version + ", which may be newer than a node: upgrade all nodes first"
+		}
 	}
 	return ""
 }
