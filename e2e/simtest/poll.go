@@ -19,6 +19,7 @@ func (m *Machine) Poll(req api.PollRequest) (resp api.PollResponse) {
 	t.Helper()
 	creds, err := identity.Load(m.Config.DataDir)
 	require.NoError(t, err)
+	req.Trust.Machine = identity.MachineID()
 	host := m.fleet.Net.Host("127.72.2.1") // the machine's own has no link while it is off
 	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := host.DialContext(ctx, network, addr)
