@@ -164,6 +164,34 @@ func TestDraftHasSourcesWithSHA512(t *testing.T) {
 	require.Len(t, draft("d2", "?sha512=true").Indexes, 2)
 }
 
+func TestDraftTakesNoAgentBeyondItsNodes(t *testing.T) {
+	t.Parallel()
+	list := fmt.Appendf(nil, "Package: redflag\nVersion: 2.1.0-1\nArchitecture: amd64\nFilename: redflag.deb\nSize: 1\nSHA256: %x\n\n", sha256.Sum256([]byte("x")))
+	index := fmt.Appendf(nil, "Origin: RedFlag\nSHA256:\n %x %d Packages\n", sha256.Sum256(list), len(list))
+	source := httptest.NewServer(http.FileServerFS(fstest.MapFS{"InRelease": {Data: index}, "Packages": {Data: list}}))
+	t.Cleanup(source.Close)
+	r := startWith(t, func(c *Config) { c.Version = "2.1.0" })
+	r.set(map[api.SettingKey]string{api.SettingMirrorOrigins: source.Listener.Addr().String()})
+	require.Nil(t, r.member("a1").sends(api.Report{ID: "scan", State: api.StateSucceeded, At: time.Now(), Inventory: &api.Inventory{
+		At: time.Now(), Manager: "apt", Pending: 1, Indexes: []api.PackageIndex{{URL: source.URL + "/InRelease", Lists: []string{"Packages"}}},
+		Updates: []api.PackageUpdate{{Name: "redflag", Arch: "amd64", Installed: "2.0.0-1", Candidate: "2.1.0-1"}},
+	}}))
+	draft := func(id string) (d api.PatchDraft) {
+		require.True(t, eventually(func() bool {
+			r.do("/v1/patchsets/draft", api.PatchDraftRequest{ID: id, Selector: api.Selector{All: true}}, &d)
+			return d.Ready
+		}))
+		return d
+	}
+	require.Len(t, draft("d1").Set.Packages, 1)
+
+	r.join("n2", func(c *Config) { nonVoter(c); c.Version = "2.0.0" })
+	require.True(t, eventually(func() bool { return r.node.nodes.OldestVersion() == "2.0.0" }))
+	d := draft("d2")
+	require.Empty(t, d.Set.Packages)
+	require.Equal(t, []string{"redflag 2.1.0-1"}, d.AheadOfNodes)
+}
+
 func TestNoSafetyNetIsKnownForEachMachine(t *testing.T) {
 	t.Parallel()
 	r := start(t)

@@ -48,7 +48,7 @@ func TestFieldsOfTheAgentUpdateStay(t *testing.T) {
 		{api.Installed{}, "name version sha256 previous"},
 		{api.Readiness{}, "disk_free disk_total load_percent on_battery battery package_lock reboot_pending metered window_open blocked degraded"},
 		{api.AgentSettings{}, "version debug download_limit upload_limit values"},
-		{api.NodeAddr{}, "id region addr non_voter load rtt"},
+		{api.NodeAddr{}, "id region addr load rtt"},
 		{api.TrustSeen{}, "authorities revoked machine csr"},
 		{api.TrustNews{}, "authorities_version authorities revoked_version revoked certificate"},
 		{api.RenewRequest{}, "agent_id csr"},
