@@ -74,7 +74,7 @@ func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 	}
 	n.estimates = &estimates.Estimates{
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Metadata: n.metadata, PatchSets: n.patchsets, Images: n.images, Deltas: n.deltas,
-		Sites: n.sites.All, Installed: n.inventory.Each, FormOf: n.sites.FormOf, Preview: n.rollouts.Preview,
+		Sites: n.sites.All, FormOf: n.sites.FormOf, Preview: n.rollouts.Preview,
 	}
 	n.files = &files.Files{Replica: n.replica, Estimates: n.estimates, Payloads: n.payloads, Mirror: n.mirror, Images: n.images}
 	n.rollouts.DataCaps, n.rollouts.PatchSet, n.rollouts.Installed = n.estimates.DataCaps, n.patchsets.Approved, n.inventory.Each

@@ -40,8 +40,6 @@ type Estimates struct {
 	Deltas    *deltas.Deltas
 	// Sites returns all sites with their machines.
 	Sites func(context.Context) []api.SiteDetail
-	// Installed calls each with the packages of the selected machines.
-	Installed func(selected func(agent string) bool, each func(*api.Package))
 	// FormOf is that of sites.Sites.
 	FormOf func(agent string) deltaproto.Form
 	// Preview adds the times and the warnings of a rollout to its price, or returns its refusal. limited is that of Allowances.

@@ -63,7 +63,7 @@ func TestRequestIsHeldUntilItsAnswerChanges(t *testing.T) {
 
 		began := time.Now()
 		require.NoError(t, client.Do(t.Context(), http.MethodGet, "/", nil, nil))
-		require.Zero(t, time.Since(began), "a node of an earlier version does not ask to be held")
+		require.Zero(t, time.Since(began), "this caller does not ask to be held")
 
 		time.AfterFunc(time.Minute, stop)
 		require.Equal(t, time.Minute, next(), "the node stops")
