@@ -128,7 +128,7 @@ func (p *Publisher) delta(ctx context.Context, work, path string, old, to trust.
 	}
 	p.progress(StepDelta, 0, 1)
 	made := work + ".delta"
-	if err := rebuild.MakeFiles(ctx, made, before, path, max(p.Level, 1), func(int) bool { return true }); err != nil {
+	if err := rebuild.MakeFiles(ctx, made, before, path, max(p.Level, 1)); err != nil {
 		return part{}, err
 	}
 	fromLength, fromSum := old.Content()

@@ -67,7 +67,7 @@ func (c stoppedLate) Err() error {
 func TestRebuildOfAPayloadContinues(t *testing.T) {
 	tier.Programs(t, "dpkg-deb", "xz")
 	old, next, path := buildDeb(t, "1"), buildDeb(t, "2"), filepath.Join(t.TempDir(), "delta")
-	require.NoError(t, rebuild.MakeFiles(t.Context(), path, old, next, 1, func(int) bool { return true }))
+	require.NoError(t, rebuild.MakeFiles(t.Context(), path, old, next, 1))
 	read := func(path string) []byte {
 		b, err := os.ReadFile(path)
 		require.NoError(t, err)

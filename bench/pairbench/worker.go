@@ -89,7 +89,7 @@ func (t task) makeForFile(ctx context.Context, step string) error {
 	if t.kind == payload {
 		level = publishLevel
 	}
-	return rebuild.MakeFiles(ctx, t.delta(), t.old, t.fresh, level, func(int) bool { return true })
+	return rebuild.MakeFiles(ctx, t.delta(), t.old, t.fresh, level)
 }
 
 func (t task) apply(ctx context.Context, old *io.SectionReader, length int64) error {

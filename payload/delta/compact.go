@@ -8,8 +8,8 @@ import (
 )
 
 // MakeCompact writes a patch from old to fresh in the second format. For programs it is
-// much smaller than that of Make, but it takes longer to apply, and releases up to
-// 1.0.0 cannot read it. MakeCompact stops at the first error of dst, and makes empty
+// much smaller than that of Make, but it takes longer to apply.
+// MakeCompact stops at the first error of dst, and makes empty
 // writes to learn of one early.
 func MakeCompact(dst io.Writer, old, fresh []byte) error {
 	if err := writeHeader(dst, compactMagic, old, fresh); err != nil {

@@ -38,7 +38,7 @@ type Request struct {
 	Failed bool `json:"failed,omitempty"`
 	// Version is the rebuild.Version of the agent.
 	Version int `json:"version,omitempty"`
-	// Form is the most demanding form that the agent accepts. It counts only with Installed, and not on nodes up to 1.0.0.
+	// Form is the most demanding form that the agent accepts. It counts only with Installed.
 	Form Form `json:"form,omitempty"`
 }
 
@@ -96,7 +96,7 @@ type Answer struct {
 	Needs rebuild.Needs `json:"needs,omitzero"`
 	// Form is the lightest form that gives this delta; missing for Quick.
 	Form Form `json:"form,omitempty"`
-	// Unpacked confirms Request.Unpacked, which earlier nodes ignore. Modified is then the origin's time of the result.
+	// Unpacked confirms Request.Unpacked. Modified is then the origin's time of the result.
 	Unpacked bool      `json:"unpacked,omitempty"`
 	Modified time.Time `json:"modified,omitzero"`
 	// Probes are checked by the agent before it fetches the delta.

@@ -47,7 +47,7 @@ type forms struct {
 	levels bool
 	// kernels are the coders with which the image of a kernel is opened.
 	kernels []int
-	// withXz lets the program xz unpack, in the form Compact. It accepts a few odd files that earlier agents leave closed.
+	// withXz lets the program xz unpack, in the form Compact. It accepts a few odd files that stay closed in the form Quick.
 	withXz bool
 }
 

@@ -10,8 +10,8 @@ import (
 
 // firstLevel is the first of levelCoders.
 //
-// Agents up to 1.1.0 do not know these coders. They refuse a probe for one, and so the delta, before they download it.
-// Therefore a delta has such a coder only together with its probe, and only where they would get no delta anyway.
+// A delta has such a coder only together with its probe, so a machine that cannot run the coder refuses the delta
+// before it downloads it.
 const firstLevel = 18
 
 // xzLevels has the dictionary of each level of xz, and the MiB that xz -vv reports for one thread.

@@ -33,12 +33,11 @@ type Options struct {
 	NoPrograms bool
 	// Trials opens a zstd archive even if this machine can neither reproduce it nor send a sample. See ErrUnproven.
 	Trials bool
-	// Form counts from VersionCompact on. Earlier versions get Quick.
+	// Form counts from VersionCompact on. Below that it is Quick.
 	Form Form
 	// Memory is the bytes that the machines can spare. If it suffices, the form Compact opens the image of a kernel.
 	Memory int64
-	// AllLevels opens a package that has xz at any level. Each machine must then pass Made.Probes to Check, from which
-	// those up to release 1.1.0 learn that they cannot apply the delta.
+	// AllLevels opens a package that has xz at any level. Each machine must then pass Made.Probes to Check.
 	AllLevels bool
 }
 
@@ -122,13 +121,13 @@ func Make(ctx context.Context, path string, base Base, result *io.SectionReader,
 	return made, err
 }
 
-// MakeFiles is Make for a delta between two files that is going to be signed, and that earlier agents download too.
+// MakeFiles is Make for a delta between two files that is going to be signed.
 //
-// These know only the plain patch, which also takes less time and space. So the flat form is used only if the plain
-// patch is more than a tenth of the result, if it halves that, and if it gives the result on this machine. allowed
-// has the last word on the Version that it needs.
-func MakeFiles(ctx context.Context, path, base, result string, level int, allowed func(version int) bool) error {
-	_, err := makeFiles(ctx, path, base, result, Options{Level: level, Version: VersionProbes}, allowed)
+// The plain patch takes less time and space, and an agent that updates itself may know no other. So the flat form is
+// used only for a compressed file, if the plain patch is more than a tenth of the result, if the flat form halves that,
+// and if it gives the result on this machine.
+func MakeFiles(ctx context.Context, path, base, result string, level int) error {
+	_, err := makeFiles(ctx, path, base, result, Options{Level: level, Version: VersionProbes})
 	return err
 }
 
@@ -138,7 +137,7 @@ func MakeCompactFiles(ctx context.Context, path, base, result string) error {
 	o := Options{Level: 1, Version: VersionCompact, Form: Compact}
 	return withFile(result, func(to *io.SectionReader) error {
 		if mayBeCompressed(to) {
-			isFlat, err := makeFiles(ctx, path, base, result, o, func(int) bool { return true })
+			isFlat, err := makeFiles(ctx, path, base, result, o)
 			if err != nil || isFlat {
 				return err
 			}
@@ -148,8 +147,8 @@ func MakeCompactFiles(ctx context.Context, path, base, result string) error {
 	})
 }
 
-// makeFiles makes the plain patch in the form Quick, and then tries to replace it by the flat forms from o.Version down.
-func makeFiles(ctx context.Context, path, base, result string, o Options, allowed func(version int) bool) (isFlat bool, err error) {
+// makeFiles makes the plain patch in the form Quick, and then tries to replace it by the flat form.
+func makeFiles(ctx context.Context, path, base, result string, o Options) (isFlat bool, err error) {
 	plain, err := create(path, func(w io.Writer) error { return delta.MakeFiles(w, base, result, o.Level) })
 	if err != nil {
 		return false, err
@@ -161,21 +160,14 @@ func makeFiles(ctx context.Context, path, base, result string, o Options, allowe
 			if plain <= to.Size()/10 || !mayBeCompressed(to) {
 				return nil
 			}
-			for ; o.Version >= VersionFirst; o.Version-- {
-				made, err := Make(ctx, other, File(from), to, o)
-				if err != nil {
-					return err
-				}
-				ok, err := gives(ctx, other, plain/2, from, to)
-				if ok && allowed(made.Version) {
-					isFlat = true
-					return os.Rename(other, path)
-				}
-				if !ok || made.Version == VersionFirst {
-					return err
-				}
+			if _, err := Make(ctx, other, File(from), to, o); err != nil {
+				return err
 			}
-			return nil
+			isFlat, err = gives(ctx, other, plain/2, from, to)
+			if err != nil || !isFlat {
+				return err
+			}
+			return os.Rename(other, path)
 		})
 	})
 	return isFlat, err

@@ -62,7 +62,7 @@ func leastMemoryOf(parts []part) (most int64) {
 	return most
 }
 
-// memoryOf is leastMemoryOf for agents up to 1.1.0, which have no jobs. There the program of a part keeps running
+// memoryOf is leastMemoryOf without jobs. Then the program of a part keeps running
 // while those of the parts within it run, one after the other.
 func memoryOf(parts []part) (most int64) {
 	for _, p := range parts {

@@ -87,13 +87,13 @@ func TestRebuildContinuesWhereItWasInterrupted(t *testing.T) {
 	require.ElementsMatch(t, append(paths[1:], full), kept(), "a full directory gets no more")
 }
 
-func TestOfferOfAReleasedNodeCountsTheDiskForJobs(t *testing.T) {
+func TestStoredOfferCountsTheDiskForJobs(t *testing.T) {
 	old, fresh := versions(t, 100_000)
 	made, _ := madeFrom(t, installed(old), piped(t, fresh, "xz", "-6", "-T2"), today)
-	released := made.Needs
-	released.JobScratch, released.LeastMemory = 0, 0
+	stored := made.Needs
+	stored.JobScratch, stored.LeastMemory = 0, 0
 	require.Greater(t, made.Disk(), made.Scratch)
-	require.GreaterOrEqual(t, released.Disk(), made.Disk(), "or else a machine refuses the delta only after it has paid for it")
+	require.GreaterOrEqual(t, stored.Disk(), made.Disk(), "or else a machine refuses the delta only after it has paid for it")
 }
 
 func TestProbeTriesTheCommandForBlocks(t *testing.T) {

@@ -27,12 +27,11 @@ type Probe struct {
 	// Sample is a short part of the result, or the beginning of one, if the maker of the delta has no such program.
 	Sample []byte `json:"sample,omitempty"`
 	// Wrong is the fingerprint of a program that has not reproduced the result. It is set if a sample would be too large.
-	// Agents up to 1.1.0 refuse such a delta, because it has no Sum.
 	Wrong string `json:"wrong,omitempty"`
 }
 
-// OnlyForSome reports whether the delta with these probes is one of Options.AllLevels or Options.Trials. Agents up to
-// 1.1.0 refuse it, and later ones may lack the memory or the proof of their zstd.
+// OnlyForSome reports whether the delta with these probes is one of Options.AllLevels or Options.Trials. An agent
+// may lack the memory or the proof of their zstd.
 func OnlyForSome(probes []Probe) bool {
 	return slices.ContainsFunc(probes, func(p Probe) bool {
 		isTrial := p.Sum == "" && p.Sample == nil

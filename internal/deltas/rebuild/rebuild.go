@@ -40,9 +40,9 @@ import (
 
 // The versions number what this package can do.
 const (
-	// VersionFirst is that of the agents of b90709c, which do not send it.
+	// VersionFirst applies the flat forms of "RFR1". A request without a version means this one.
 	VersionFirst = 1
-	// VersionProbes is that of release 1.0.0. It checks probes, has the coders from firstNewer on, and flattens the files
+	// VersionProbes checks probes, has the coders from firstNewer on, and flattens the files
 	// in RPM packages and in Debian packages without compression.
 	VersionProbes = 2
 	// VersionCompact applies the form Compact, and opens the images of kernels.

@@ -47,7 +47,7 @@ func made(tb testing.TB, base, result []byte) []byte {
 	from, to, path := filepath.Join(dir, "base"), filepath.Join(dir, "result"), filepath.Join(dir, "delta")
 	require.NoError(tb, os.WriteFile(from, base, 0o600))
 	require.NoError(tb, os.WriteFile(to, result, 0o600))
-	require.NoError(tb, rebuild.MakeFiles(tb.Context(), path, from, to, 3, func(int) bool { return true }))
+	require.NoError(tb, rebuild.MakeFiles(tb.Context(), path, from, to, 3))
 	left, err := os.ReadDir(dir)
 	require.NoError(tb, err)
 	require.Len(tb, left, 3)

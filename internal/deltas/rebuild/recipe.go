@@ -32,17 +32,17 @@ type Needs struct {
 	Programs []string `json:"programs,omitempty"`
 	// Scratch is the disk space in bytes for the flat form of the base.
 	Scratch int64 `json:"scratch,omitempty"`
-	// JobScratch is the same for one job at a time. Nodes up to 1.1.0 do not send it.
+	// JobScratch is the same for one job at a time.
 	JobScratch int64 `json:"job_scratch,omitempty"`
-	// Memory is the most bytes that an agent of 1.1.0 and its programs take together. Nodes of 1.0.0 do not send it.
+	// Memory is the most bytes that an agent and its programs take together, without jobs.
 	Memory int64 `json:"memory,omitempty"`
-	// LeastMemory is the same for this version, with one job at a time. Nodes up to 1.1.0 do not send it.
+	// LeastMemory is the same with one job at a time. A node's stored record of a delta may lack it, and JobScratch.
 	LeastMemory int64 `json:"least_memory,omitempty"`
 }
 
 // Disk returns the disk space in bytes, in addition to the delta and its result.
 func (n Needs) Disk() int64 {
-	if fromOldNode := n.LeastMemory == 0; fromOldNode && len(n.Programs) > 0 {
+	if unknown := n.LeastMemory == 0; unknown && len(n.Programs) > 0 {
 		return n.Scratch + min(3*n.Scratch, usualJobScratch)
 	}
 	return n.Scratch + n.JobScratch

@@ -98,7 +98,7 @@ func TestJarInAPackage(t *testing.T) {
 	require.Equal(t, rebuild.VersionProbes, made.Version)
 
 	made, d = madeFrom(t, base, result, rebuild.Options{})
-	require.Equal(t, []any{1, "RFR1"}, []any{made.Version, string(d[:4])}, "for an agent of b90709c")
+	require.Equal(t, []any{1, "RFR1"}, []any{made.Version, string(d[:4])}, "without a Version")
 	made, d = madeFrom(t, base, piped(t, tarred(t, fresh), "xz", "-T2"), today)
 	require.Equal(t, []any{1, "RFR1"}, []any{made.Version, string(d[:4])}, "without a jar, all agents can apply it")
 }
@@ -114,19 +114,16 @@ func TestLargeJar(t *testing.T) {
 	require.Less(t, len(d), 10_000)
 }
 
-// A payload's delta is the best one that the agents can apply.
-func TestPayloadForEarlierAgents(t *testing.T) {
+func TestDeltaOfAPayloadOpensItsZipFiles(t *testing.T) {
 	old, fresh := versions(t, 100_000)
 	dir := t.TempDir()
 	for name, program := range map[string][]byte{"base": old, "result": fresh} {
 		file := piped(t, tarred(t, slices.Concat(zipped(t, zip.Deflate, program[:9000]), program)), "xz", "-T1")
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), file, 0o600))
 	}
-	for most, want := range []string{"RFD1", "RFR1", "RFR2"} {
-		path := filepath.Join(dir, "delta")
-		require.NoError(t, rebuild.MakeFiles(t.Context(), path, filepath.Join(dir, "base"), filepath.Join(dir, "result"), 3, func(version int) bool { return version <= most }))
-		d, err := os.ReadFile(path)
-		require.NoError(t, err)
-		require.Equal(t, want, string(d[:4]))
-	}
+	path := filepath.Join(dir, "delta")
+	require.NoError(t, rebuild.MakeFiles(t.Context(), path, filepath.Join(dir, "base"), filepath.Join(dir, "result"), 3))
+	d, err := os.ReadFile(path)
+	require.NoError(t, err)
+	require.Equal(t, "RFR2", string(d[:4]))
 }
