@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/wire/protocol"
 	"redflag/node/web"
 )
 
@@ -31,6 +33,7 @@ func (r *running) document() *document {
 	require.NoError(r.t, err)
 	defer resp.Body.Close()
 	require.Equal(r.t, http.StatusOK, resp.StatusCode)
+	require.Equal(r.t, strconv.Itoa(state.Level), resp.Header.Get(protocol.HeaderLevel), "each answer has it, for the CLI")
 	raw, err := jsonschema.UnmarshalJSON(resp.Body)
 	require.NoError(r.t, err)
 	d := &document{t: r.t, raw: raw.(map[string]any), compiler: jsonschema.NewCompiler()}
