@@ -15,7 +15,7 @@ import (
 
 const foreignText = "the text is of another program or of a library, which offers nothing else"
 
-// mayReadMessages lists the files that may look into a message, and why. So may every file that ends in _old.go.
+// mayReadMessages lists the files that may look into a message, and why.
 var mayReadMessages = map[string]string{
 	"agent/install/slots/rauc.go":                   foreignText,
 	"agent/cluster/nodes/intercepted.go":            foreignText,
@@ -40,7 +40,7 @@ func TestNoDecisionByTheTextOfAnError(t *testing.T) {
 		if entry.IsDir() && path != "." && (entry.Name()[0] == '.' || slices.Contains([]string{"node_modules", "e2e", "bench"}, entry.Name())) {
 			return fs.SkipDir
 		}
-		if !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.HasSuffix(path, "_old.go") {
+		if !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return nil
 		}
 		files := token.NewFileSet()
@@ -54,7 +54,7 @@ func TestNoDecisionByTheTextOfAnError(t *testing.T) {
 			}
 			used[path] = true
 			if mayReadMessages[path] == "" {
-				t.Errorf("%s: use errors.Is or api.ReasonOf; a match for released versions belongs in an _old.go file", files.Position(node.Pos()))
+				t.Errorf("%s: use errors.Is or api.ReasonOf", files.Position(node.Pos()))
 			}
 		}
 		return nil
