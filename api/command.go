@@ -126,8 +126,8 @@ const (
 	StateCancelled  State = "cancelled"
 	StateRolledBack State = "rolled_back" // the new version failed its check and the previous one runs again
 	// StateKeptBack means that the machine installed a patch set but kept back some of its updates.
-	// It is neither a success nor a failure. Agents report StateSucceeded, and nodes at entry
-	// level 9 and higher convert that report to this state.
+	// It is neither a success nor a failure. Agents report StateSucceeded, and nodes
+	// convert that report to this state.
 	StateKeptBack State = "kept_back"
 )
 
@@ -230,7 +230,7 @@ type Transfer struct {
 	// Saved is how many bytes compression and deltas saved: the length of the
 	// payload, packages and layers less that of what was fetched for them.
 	Saved int64 `json:"saved,omitempty" cbor:"8,keyasint,omitempty"`
-	// NoDelta says why no more was saved. Nodes of entry level 10 and higher keep it.
+	// NoDelta says why no more was saved.
 	NoDelta NoDelta `json:"no_delta,omitzero" cbor:"9,keyasint,omitzero"`
 }
 

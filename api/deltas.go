@@ -33,8 +33,7 @@ type NoDelta struct {
 	Unable int64 `json:"unable,omitempty" cbor:"5,keyasint,omitempty"`
 	// Failed counts those whose delta did not arrive, or has not given the file on some machine.
 	Failed int64 `json:"failed,omitempty" cbor:"6,keyasint,omitempty"`
-	// Compressor counts those that the machine cannot compress to the same bytes again. Commands keep it from entry
-	// level 11 on.
+	// Compressor counts those that the machine cannot compress to the same bytes again.
 	Compressor int64 `json:"compressor,omitempty" cbor:"7,keyasint,omitempty"`
 }
 

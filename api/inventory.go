@@ -14,7 +14,6 @@ type OSFacts struct {
 	Kernel  string `json:"kernel,omitempty" cbor:"4,keyasint,omitempty"`  // the release of the running kernel
 	Arch    string `json:"arch" cbor:"5,keyasint"`
 	// Codename is that of the release of Debian or Ubuntu which the system is or is derived from, such as bookworm.
-	// Nodes of entry level 12 and higher keep it.
 	Codename string `json:"codename,omitempty" cbor:"6,keyasint,omitempty"`
 }
 
@@ -33,13 +32,13 @@ type PackageUpdate struct {
 	URL    string `json:"url,omitempty" cbor:"8,keyasint,omitempty"`
 	SHA256 string `json:"sha256,omitempty" cbor:"9,keyasint,omitempty"`
 	Size   int64  `json:"size,omitempty" cbor:"10,keyasint,omitempty"`
-	// Kept says why the package manager would not install the update. Nodes of entry level 10 and higher keep it.
+	// Kept says why the package manager would not install the update.
 	Kept KeptCause `json:"kept_back,omitempty" cbor:"11,keyasint,omitempty"`
 	// Vendor names the package source, in the form of SettingSecuritySources, if that source does not say which of its
-	// updates are security updates. Nodes of entry level 12 and higher keep it.
+	// updates are security updates.
 	Vendor string `json:"vendor,omitempty" cbor:"12,keyasint,omitempty"`
 	// NeedsExcluded is set if the update cannot be installed without a package that is excluded on the machine. It is
-	// one of the Packages of that exclusion. Nodes of entry level 13 and higher keep it.
+	// one of the Packages of that exclusion.
 	NeedsExcluded string `json:"needs_excluded,omitempty" cbor:"13,keyasint,omitempty"`
 }
 
@@ -63,7 +62,7 @@ type PackageIndex struct {
 	// main/binary-amd64/Packages. dnf has none.
 	Lists []string `json:"lists,omitempty" cbor:"2,keyasint,omitempty"`
 	// Unchecked says that the machine accepts packages from the source without a signature, as with gpgcheck=0 or
-	// trusted=yes. Nodes of entry level 13 and higher keep it.
+	// trusted=yes.
 	Unchecked bool `json:"unchecked,omitempty" cbor:"3,keyasint,omitempty"`
 }
 
@@ -91,8 +90,7 @@ type Inventory struct {
 	Security int `json:"security" cbor:"8,keyasint"`
 	// Problem says why the package manager could not be queried, see Unknown.
 	Problem string `json:"problem,omitempty" cbor:"9,keyasint,omitempty"`
-	// Sources are the hosts from which the package manager fetches, as in Origins. Nodes
-	// of entry level 6 and higher keep them.
+	// Sources are the hosts from which the package manager fetches, as in Origins.
 	Sources []string `json:"sources,omitempty" cbor:"10,keyasint,omitempty"`
 	// Indexes are those of the machine's package sources.
 	Indexes []PackageIndex `json:"indexes,omitempty" cbor:"11,keyasint,omitempty"`
@@ -102,7 +100,7 @@ type Inventory struct {
 	// Services run code that has been replaced on the disk, until they restart.
 	Services []string `json:"services,omitempty" cbor:"13,keyasint,omitempty"`
 	// Images are the container images that the machine's engines have, if the agent may ask
-	// them. Nodes of entry level 8 and higher keep them.
+	// them.
 	Images []MachineImage `json:"images,omitempty" cbor:"14,keyasint,omitempty"`
 	// Failed is when the last scan failed, if it did. All other fields except Problem then come from
 	// the last successful scan, and At is zero if there was none. Nodes set Failed.
@@ -112,14 +110,13 @@ type Inventory struct {
 	SelfUpgrades string `json:"self_upgrades,omitempty" cbor:"21,keyasint,omitempty"`
 	// Fingerprint is the same on machines that have the same packages in the same versions.
 	Fingerprint string `json:"fingerprint,omitempty" cbor:"22,keyasint,omitempty"`
-	// Blind says why the package manager cannot see all security updates, although it has answered. Nodes
-	// of entry level 10 and higher keep it.
+	// Blind says why the package manager cannot see all security updates, although it has answered.
 	Blind Caveat `json:"blind,omitzero" cbor:"23,keyasint,omitzero"`
 	// ImagesUnknown says that a container engine has not answered, so Images may lack some. ServicesUnknown says that
-	// the agent may not examine all services, so Services may lack some. Nodes of entry level 11 and higher keep both.
+	// the agent may not examine all services, so Services may lack some.
 	ImagesUnknown   bool `json:"images_unknown,omitempty" cbor:"24,keyasint,omitempty"`
 	ServicesUnknown bool `json:"services_unknown,omitempty" cbor:"25,keyasint,omitempty"`
-	// SourceStatus has each package source, those with an error first. Nodes of entry level 12 and higher keep it.
+	// SourceStatus has each package source, those with an error first.
 	SourceStatus []SourceStatus `json:"source_status,omitempty" cbor:"26,keyasint,omitempty"`
 }
 

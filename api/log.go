@@ -12,11 +12,10 @@ type ExecutionLog struct {
 	// Cut reports whether earlier output was dropped.
 	Cut   bool   `json:"cut,omitempty" cbor:"4,keyasint,omitempty"`
 	Steps []Step `json:"steps,omitempty" cbor:"5,keyasint,omitempty"`
-	// Patches is what a patch set has changed, or would change. Nodes at entry level 9 and higher
-	// store it.
+	// Patches is what a patch set has changed, or would change.
 	Patches *PatchResult `json:"patches,omitempty" cbor:"6,keyasint,omitempty"`
 	// EndedServices are the services that are not enabled, and that the command's reboot has ended. A container
-	// is named as "container:NAME". Nodes at entry level 13 and higher store them.
+	// is named as "container:NAME".
 	EndedServices []string `json:"ended_services,omitempty" cbor:"7,keyasint,omitempty"`
 }
 

@@ -75,7 +75,7 @@ func (i *InstallFlags) bundle(ctx context.Context, artifact, source string) (dir
 	return dir, clean, nil
 }
 
-// These values of --check set a field of api.Install, because released agents would refuse a new kind of health check.
+// These values of --check set a field of api.Install instead of adding an api.HealthCheck.
 const (
 	checkContact = "contact"
 	// CheckServices sets api.Install.CheckServices.
