@@ -156,7 +156,7 @@ test-manual: package $(GOBIN)/provider $(TESTERS) ## Type the manual on machines
 test-tutorial: package $(TESTERS) ## Type only the tutorial (root)
 	@$(call RUN_TESTS,REDFLAG_MANUAL=1,-run '^TestManual$$/^tutorial$$',./e2e/manual)
 
-LAST_RELEASE := 6cdeb001
+LAST_RELEASE := $(shell cat e2e/compat/last-release.txt)
 test-website: $(TESTERS) ## Release the last version and HEAD with a throw-away key, and install both from a web server (root)
 	packaging/trial.sh $(LAST_RELEASE) bin/website
 	@$(call RUN_TESTS,REDFLAG_WEBSITE=$(CURDIR)/bin/website,-run '^TestWebsite',./e2e/manual ./e2e/release)
@@ -332,11 +332,12 @@ record-release: ## Record what a version offers and stores, for later ones to ke
 	@test '$(origin VERSION)' != file && echo '$(VERSION)' | grep -qE '^([0-9]+\.[0-9]+\.[0-9]+|[0-9a-f]{7,40})$$' || \
 	  { echo "Name the version or its commit: make record-release VERSION=1.2.3"; exit 2; }
 	$(MAKE) bin/releases/redflag-$(VERSION)
-	mkdir -p $(RECORDING)
-	@$(call in-source,$(VERSION)); REDFLAG_RECORD=$(RECORDING) \
+	test -d $(RECORDING) || { mkdir $(RECORDING) && echo $(VERSION) >e2e/compat/last-release.txt; }
+	@grep -qxF $(VERSION) e2e/compat/last-release.txt || exit 0; $(call in-source,$(VERSION)); REDFLAG_RECORD=$(RECORDING) \
 	  go test -vet=off -count=1 ./cmd/redflag ./node ./e2e/compat -run '^(TestReleasedCommandLine|TestReleasedAPI|TestExportedIdentifiers)$$'
 	REDFLAG_RECORD=$(RECORDING) REDFLAG_BINARY=$(CURDIR)/bin/releases/redflag-$(VERSION) \
 	  go test -vet=off -count=1 ./e2e/upgrade -run '^TestRecordRelease$$' $(ARGS)
+	REDFLAG_RECORD=$(RECORDING) go test -vet=off -count=1 ./e2e/compat -run '^TestReleasedRows$$/^$(VERSION)$$'
 
 bin/releases/redflag-%:
 	@$(call in-source,$*); go build -ldflags '-s -w -X main.version=$*' -o $(CURDIR)/$@ ./cmd/redflag

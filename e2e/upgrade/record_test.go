@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http/httptest"
 	"net/url"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -23,11 +25,22 @@ func TestRecordRelease(t *testing.T) {
 		t.Skip("records a release: make record-release VERSION=1.2.3")
 	}
 	version := filepath.Base(dir)
-	if _, err := os.Stat(filepath.Join(dir, "data.tar.xz")); os.IsNotExist(err) {
-		recordData(t, version)
+	if _, err := os.Stat(filepath.Join(dir, compat.Stopped)); os.IsNotExist(err) {
+		recordStopped(t, version)
 	}
-	r := unpackReleased(t, version)
-	r.openNodes()
+	if _, err := os.Stat(filepath.Join(dir, compat.Killed)); os.IsNotExist(err) {
+		recordKilled(t, version)
+	}
+	if _, err := os.Stat(filepath.Join(dir, "requests.jsonl")); os.IsNotExist(err) && version == compat.Newest {
+		recordPrograms(t, version, dir)
+	}
+}
+
+// recordPrograms records what programs get from a version.
+func recordPrograms(t *testing.T, version, dir string) {
+	t.Helper()
+	r := unpackReleased(t, version, compat.Stopped)
+	r.startNodes()
 	r.openAgents()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "metrics.txt"), []byte(strings.Join(r.metrics(), "\n")+"\n"), 0o644))
 	r.recordRequests(dir)
@@ -49,7 +62,7 @@ func (r released) create() (nodes, agents []*harness.Proc) {
 	for _, id := range []string{"kiosk-1", "kiosk-2"} {
 		agents = append(agents, r.startAgent(id, "--token", seat))
 	}
-	r.Eventually("two agents poll", func() bool { return strings.Count(r.Run("agents", "--json"), `"last_poll"`) == 2 })
+	r.awaitPolls(len(agents))
 	return nodes, agents
 }
 
@@ -59,44 +72,109 @@ to: label:site=nowhere
 security: true
 `
 
-// recordData bootstraps a cluster, and stores typical user data with the commands of setup.txt.
-func recordData(t *testing.T, version string) {
+// inputs has the files that the scripts publish, by their names in DIR/in.
+var inputs = map[string]string{
+	"one.bin":        strings.Repeat("the first version\n", 5000),
+	"two.bin":        strings.Repeat("the first version\n", 5000) + "the second",
+	"small.bin":      "small\n",
+	"new.bin":        "content that no agent has\n",
+	"run.sh":         "#!/bin/sh\necho \"ran $*\"\n",
+	"openssl-1.json": `{"packages": [{"name": "openssl", "arch": "all", "version": "2"}], "removals": ["one"]}`,
+	"openssl-2.json": `{"packages": [{"name": "openssl", "arch": "all", "version": "2"}], "removals": ["two"]}`,
+	"bash.json":      `{"packages": [{"name": "bash", "arch": "all", "version": "2"}]}`,
+}
+
+func (r released) writeInputs() {
+	require.NoError(r.T, os.MkdirAll(r.Path("in"), 0o700))
+	for name, content := range inputs {
+		require.NoError(r.T, os.WriteFile(r.Path("in", name), []byte(content), 0o700))
+	}
+}
+
+// recordStopped bootstraps a cluster, stores typical user data with the commands of setup.txt, and stops it cleanly.
+func recordStopped(t *testing.T, version string) {
 	t.Helper()
 	r := newReleased(t, version)
-	require.NoError(t, os.MkdirAll(r.Path("in"), 0o700))
-	require.NoError(t, os.WriteFile(r.Path("in", "one.bin"), []byte(strings.Repeat("the first version\n", 5000)), 0o600))
-	require.NoError(t, os.WriteFile(r.Path("in", "two.bin"), []byte(strings.Repeat("the first version\n", 5000)+"the second"), 0o600))
-	require.NoError(t, os.WriteFile(r.Path("in", "small.bin"), []byte("small\n"), 0o600))
-	require.NoError(t, os.WriteFile(r.Path("in", "new.bin"), []byte("content that no agent has\n"), 0o600))
-	require.NoError(t, os.WriteFile(r.Path("in", "run.sh"), []byte("#!/bin/sh\necho \"ran $*\"\n"), 0o700))
+	r.writeInputs()
 	require.NoError(t, os.WriteFile(r.Path("monthly.yaml"), []byte(recordedPolicy), 0o600))
-
 	running := slices.Concat(r.create())
-	r.runScript(filepath.Join("..", "compat", "setup.txt"))
+	r.runScript(compatFile("setup.txt"))
 	r.recordListings()
 	for _, p := range slices.Backward(running) {
 		p.Stop()
 	}
-	resume, err := os.ReadFile(filepath.Join("..", "compat", resumeScript))
-	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(r.Path(resumeScript), resume, 0o600))
-	for _, p := range running {
-		require.NoError(t, os.Remove(r.Path(p.ID+".log")))
+	r.copyFiles(compatFile(resumeScript), r.Dir)
+	r.pack(compat.Stopped, t.TempDir())
+}
+
+// recordKilled starts the cluster that recordStopped has left, runs the commands of killed.txt, and kills all processes.
+func recordKilled(t *testing.T, version string) {
+	t.Helper()
+	r := unpackReleased(t, version, compat.Stopped)
+	earlier := r.copyFor(t)
+	r.writeInputs()
+	nodes := r.startNodes()
+	agents := r.openAgents()
+	for _, line := range scriptLines(t, compatFile("killed.txt")) {
+		switch words := strings.Fields(line); words[0] {
+		case "restart":
+			for _, n := range slices.Backward(nodes) {
+				n.Stop()
+			}
+			for _, n := range nodes {
+				n.Start()
+			}
+			r.awaitNodes()
+		case "enrol":
+			token := strings.TrimSpace(string(harness.Must(os.ReadFile(r.Path(words[2])))))
+			agents = append(agents, r.startAgent(words[1], "--token", token))
+			r.awaitPolls(len(agents))
+		default:
+			r.runLine(line)
+		}
 	}
-	for _, file := range []string{"in", "cache"} {
-		require.NoError(t, os.RemoveAll(r.Path(file)))
+	r.awaitRest()
+	r.recordListings()
+	for _, p := range slices.Backward(slices.Concat(nodes, agents)) {
+		p.Kill()
 	}
-	require.NoError(t, compat.Pack(filepath.Join(os.Getenv(compat.RecordTo), "data.tar.xz"), r.Dir))
+	r.pack(compat.Killed, earlier.Dir)
+}
+
+// awaitRest waits until no command has changed for several polls, so that the listings show the state in which the nodes end.
+func (r released) awaitRest() {
+	var states []struct{ ID, State string }
+	last, since := "", time.Now()
+	r.Eventually("the commands come to rest", func() bool {
+		r.RunJSON(&states, "commands")
+		if now := fmt.Sprint(states); now != last {
+			last, since = now, time.Now()
+		}
+		return time.Since(since) > 6*time.Second
+	})
+}
+
+// pack writes an archive of the release with what has changed since the directory earlier.
+func (r released) pack(archive, earlier string) {
+	for _, file := range append(harness.Must(filepath.Glob(r.Path("*.log"))), r.Path("in"), r.Path("cache")) {
+		require.NoError(r.T, os.RemoveAll(file))
+	}
+	require.NoError(r.T, compat.Pack(filepath.Join(os.Getenv(compat.RecordTo), archive), earlier, r.Dir))
 }
 
 // recordListings records what the version lists, for checkListings.
 func (r released) recordListings() {
+	require.NoError(r.T, os.RemoveAll(r.Path("dump")))
 	require.NoError(r.T, os.MkdirAll(r.Path("dump"), 0o700))
 	for _, name := range append(strings.Fields(`agents agents-outdated nodes artifacts rollout-list commands settings settings-history
 		token-list operator-list audit regions metrics-updates keys-status ca-status pools health version desired
 		artifact-app artifact-run agent-kiosk-1 agent-kiosk-2 explain-kiosk-1 explain-kiosk-2`),
 		"events --state resolved", "patches accept", "patches exclude") {
-		out, errOut, _ := r.Try(append(commandOf(name), "--json")...) // health has an exit code of its own
+		out, errOut, err := r.Try(append(commandOf(name), "--json")...)
+		if err != nil && name != "health" && r.version != compat.Newest { // health has an exit code of its own
+			r.T.Logf("this release does not list %s: %.200s", name, errOut)
+			continue
+		}
 		var listing any
 		require.NoError(r.T, json.Unmarshal([]byte(out), &listing), "%s: %s%s", name, out, errOut)
 		dropProgress(listing, false)
@@ -138,7 +216,7 @@ func (r released) recordRequests(dir string) {
 	r.Env = append(r.Env, "REDFLAG_SERVER="+proxy.URL)
 	require.NoError(r.T, os.MkdirAll(r.Path("in"), 0o700))
 	require.NoError(r.T, os.WriteFile(r.Path("in", "app.bin"), []byte("a third version"), 0o600))
-	commands, err := os.ReadFile(filepath.Join("..", "compat", "commands.txt"))
+	commands, err := os.ReadFile(compatFile("commands.txt"))
 	require.NoError(r.T, err)
 	for line := range strings.Lines(string(commands)) {
 		line = strings.TrimSpace(line)
@@ -152,7 +230,7 @@ func (r released) recordRequests(dir string) {
 
 // recordExitCodes records the CLI's exit code for each line of mistakes.txt.
 func (r released) recordExitCodes(dir string) {
-	commands, err := os.ReadFile(filepath.Join("..", "compat", "mistakes.txt"))
+	commands, err := os.ReadFile(compatFile("mistakes.txt"))
 	require.NoError(r.T, err)
 	var codes []byte
 	for line := range strings.Lines(string(commands)) {

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -18,25 +19,43 @@ var (
 
 // runScript runs the commands of the CLI in a file. compat/setup.txt explains the format.
 func (r released) runScript(path string) {
+	for _, line := range scriptLines(r.T, path) {
+		r.runLine(line)
+	}
+}
+
+// scriptLines returns the lines of a script that are neither empty nor comments.
+func scriptLines(t *testing.T, path string) (lines []string) {
+	t.Helper()
 	script, err := os.ReadFile(path)
-	require.NoError(r.T, err)
+	require.NoError(t, err)
 	for line := range strings.Lines(string(script)) {
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
-			continue
+		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
+			lines = append(lines, line)
 		}
-		if command, pattern, ok := strings.Cut(line, " ~ "); ok {
-			r.awaitOutput(r.arguments(command), regexp.MustCompile("(?m)"+pattern))
-			continue
+	}
+	return lines
+}
+
+func (r released) runLine(line string) {
+	if command, ok := strings.CutPrefix(line, "? "); ok {
+		if _, errOut, err := r.Try(r.arguments(command)...); err != nil {
+			r.T.Logf("redflag %s: %v: %s", command, err, errOut[max(0, len(errOut)-300):])
 		}
-		if args := r.arguments(line); args[0] == "cp" {
-			r.copyFiles(args[1], args[2])
-			continue
-		}
-		command, file, kept := strings.Cut(line, " > ")
-		out := r.Run(r.arguments(command)...)
-		if kept {
-			require.NoError(r.T, os.WriteFile(r.Path(file), []byte(out+"\n"), 0o600))
-		}
+		return
+	}
+	if command, pattern, ok := strings.Cut(line, " ~ "); ok {
+		r.awaitOutput(r.arguments(command), regexp.MustCompile("(?m)"+pattern))
+		return
+	}
+	if args := r.arguments(line); args[0] == "cp" {
+		r.copyFiles(args[1], args[2])
+		return
+	}
+	command, file, kept := strings.Cut(line, " > ")
+	out := r.Run(r.arguments(command)...)
+	if kept {
+		require.NoError(r.T, os.WriteFile(r.Path(file), []byte(out+"\n"), 0o600))
 	}
 }
 

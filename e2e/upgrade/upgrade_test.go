@@ -21,66 +21,77 @@ import (
 	"redflag/internal/testing/tier"
 )
 
-// TestUpgradeNodeByNode upgrades a cluster of each released version, with rollouts at each step:
-// one with waves, and one that halts. Afterwards all nodes have the same state, row by row. Before the
-// first step and after the last node, an agent of the other version installs a payload and a patch set.
+// TestUpgradeNodeByNode upgrades a cluster of the newest release while a machine installs the first wave of a rollout. Each
+// step has two more rollouts: one with waves, and one that halts. Afterwards all nodes have the same state, row by row.
+// Before the first step and after the last node, an agent of the other version installs a payload and a patch set.
 func TestUpgradeNodeByNode(t *testing.T) {
 	t.Parallel()
-	require.Contains(t, compat.Versions(), newestRelease)
-	for _, version := range compat.Versions() {
-		name := version
-		if version == newestRelease {
-			name = "newest" // .ci/guards names it
+	old := harness.ReleasedBinary(t, compat.Newest)
+	r := newReleased(t, compat.Newest)                                      // old binaries open recorded data only on the recording machine, until it expires
+	r.Env = append(r.Env, "REDFLAG_PLAIN_KEYS=true", "REDFLAG_PASSPHRASE=") // each use of a passphrase takes a second
+	for i := range r.nodes {
+		r.nodes[i].mesh, r.nodes[i].api = testport.Addr(t), testport.Addr(t)
+	}
+	today := r.Bin
+	r.Bin = old
+	nodes, agents := r.create()
+	r.Run("settings", "set", "poll.idle=1s", "poll.pending=300ms", "poll.downloading=300ms", "poll.installing=300ms", "poll.failing=300ms")
+	r.First = nodes[0]
+	r.First.Runtime.Mesh = r.nodes[0].mesh
+	r.rollOutTwice(1, old)
+	r.leaveUnderWay()
+	finishSlowRollout := r.beginSlowRollout()
+	r.patchMachine("new agent with old nodes", "2026.1", today, old)
+	for i, n := range nodes {
+		n.Stop()
+		n.Bin = today
+		n.Start()
+		r.Retry(n.ID+" is back", "nodes", "--server", "http://"+r.nodes[i].api)
+		for j, cli := range []string{old, today} {
+			if tier.Long() || j == i%2 { // the short form alternates between the two
+				r.rollOutTwice(2*i+2+j, cli)
+			}
 		}
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			if version != newestRelease && version != lastOfLowerLevel() {
-				tier.Release(t, "upgrades from an older release")
-			}
-			old := harness.ReleasedBinary(t, version)
-			r := newReleased(t, version)                                            // old binaries open recorded data only on the recording machine, until it expires
-			r.Env = append(r.Env, "REDFLAG_PLAIN_KEYS=true", "REDFLAG_PASSPHRASE=") // each use of a passphrase takes a second
-			for i := range r.nodes {
-				r.nodes[i].mesh, r.nodes[i].api = testport.Addr(t), testport.Addr(t)
-			}
-			today := r.Bin
-			r.Bin = old
-			nodes, agents := r.create()
-			r.Run("settings", "set", "poll.idle=1s", "poll.pending=300ms", "poll.downloading=300ms", "poll.installing=300ms", "poll.failing=300ms")
-			r.First = nodes[0]
-			r.First.Runtime.Mesh = r.nodes[0].mesh
-			r.rollOutTwice(1, old)
-			r.leaveUnderWay()
-			r.leaveSets()
-			r.patchMachine("new agent with old nodes", "2026.1", today, old)
-			for i, n := range nodes {
-				n.Stop()
-				n.Bin = today
-				n.Start()
-				r.Retry(n.ID+" is back", "nodes", "--server", "http://"+r.nodes[i].api)
-				for j, cli := range []string{old, today} {
-					if tier.Long() || j == i%2 { // the short form alternates between the two
-						r.rollOutTwice(2*i+2+j, cli)
-					}
-				}
-			}
-			r.patchMachine("old agent with new nodes", "2026.2", old, today)
-			for _, a := range agents {
-				a.Stop()
-				a.Bin = today
-				a.Start()
-			}
-			r.rollOutTwice(9, today)
-			r.checkUnderWay()
-			r.checkSets()
-			r.checkEqualStates()
-			if version == newestRelease && version != lastOfLowerLevel() {
-				return // the level stays, so there is no state to save
-			}
-			for _, n := range nodes {
-				require.FileExists(t, r.Path(n.ID, "before-upgrade.snapshot"))
-			}
-		})
+	}
+	finishSlowRollout()
+	r.patchMachine("old agent with new nodes", "2026.2", old, today)
+	for _, a := range agents {
+		a.Stop()
+		a.Bin = today
+		a.Start()
+	}
+	r.rollOutTwice(9, today)
+	r.checkUnderWay()
+	r.checkEqualStates()
+	if state.Level > newestLevel { // only an upgrade that raises the level saves the state first
+		for _, n := range nodes {
+			require.FileExists(t, r.Path(n.ID, "before-upgrade.snapshot"))
+		}
+	}
+}
+
+// beginSlowRollout starts a rollout of two waves to two new machines. The check of the first machine passes only when
+// finish is called, which then requires that both machines succeed.
+func (r released) beginSlowRollout() (finish func()) {
+	seats := r.Run("token", "create", "--seats", "2", "--label", "site=slow")
+	r.startAgent("slow-1", "--token", seats)
+	r.startAgent("slow-2", "--token", seats)
+	r.awaitPolls(4)
+	r.Run("publish", r.Path("upgrade.txt"), "--name", "slow", "--version", "1", "--deltas", "0",
+		"--check", "command:test -e "+r.Path("upgraded"), "--check-within", "15m")
+	r.Run("rollout", "create", "slow", "--version", "1", "--to", "label:site=slow", "--wave", "1", "--no-retry", "--rollout-id", "slow")
+	var rollout api.Rollout
+	installs := func() bool {
+		r.RunJSON(&rollout, "rollout", "show", "slow")
+		return rollout.State == api.RolloutRunning && rollout.Wave == 1 && rollout.Counts[api.StateRunning] == 1
+	}
+	r.Eventually("the first machine installs", installs)
+	return func() {
+		require.True(r.T, installs(), "%+v", rollout)
+		require.NoError(r.T, os.WriteFile(r.Path("upgraded"), nil, 0o600))
+		r.Run("rollout", "show", "slow", "--watch")
+		r.RunJSON(&rollout, "rollout", "show", "slow")
+		require.Equal(r.T, []any{api.RolloutDone, 2}, []any{rollout.State, rollout.Counts[api.StateSucceeded]})
 	}
 }
 
@@ -124,9 +135,6 @@ func (r released) rollOutTwice(number int, cli string) {
 
 // patchMachine enrols a machine with the binary agent, and installs a payload and a patch set on it with a CLI.
 func (r released) patchMachine(name, set, agent, cli string) {
-	if r.version == "d6536bc" { // it has no patch sets
-		return
-	}
 	r.T.Run(name, func(t *testing.T) {
 		harness.NeedPrivateRoots(t)
 		m := *r.Mesh

@@ -1,14 +1,13 @@
 package upgrade
 
-import "redflag/consensus/state"
+import (
+	"redflag/consensus/state"
+	"redflag/e2e/compat"
+)
 
-// .ci/run opens the data of the first and the newest release. It upgrades a cluster from the newest, and
-// .ci/run all also from lastOfLowerLevel.
 const (
-	firstRelease    = "d6536bc"
 	previousRelease = "f9356806"
-	newestRelease   = "6cdeb001"
-	// newestLevel is the log level of newestRelease.
+	// newestLevel is the log level of compat.Newest.
 	newestLevel = 13
 )
 
@@ -16,7 +15,7 @@ const (
 // saves the state first.
 func lastOfLowerLevel() string {
 	if state.Level > newestLevel {
-		return newestRelease
+		return compat.Newest
 	}
 	return previousRelease
 }
