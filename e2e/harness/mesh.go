@@ -14,6 +14,8 @@ type Mesh struct {
 	Bin   string
 	Dir   string
 	First *Proc
+	// AgentBin is the redflag of the next private root; empty for Bin.
+	AgentBin string
 	// Host is where the next process starts, and Operator where the CLI runs;
 	// nil is this machine's own network.
 	Host, Operator Runner

@@ -114,7 +114,7 @@ func NewPrivateSystem(m *Mesh, on Runner, system, agent string, flags ...string)
 		flags = append(flags, "--node", r.First.Runtime.Mesh)
 	}
 	args := append([]string{
-		systemdtest.Priority, "unshare", "--mount", "--propagation", "private", "--pid", "--fork", "--kill-child", "sh", "-c", makeRoot, "sh", dir, r.Bin, system,
+		systemdtest.Priority, "unshare", "--mount", "--propagation", "private", "--pid", "--fork", "--kill-child", "sh", "-c", makeRoot, "sh", dir, cmp.Or(r.AgentBin, r.Bin), system,
 		"--id", r.Agent, "--data-dir", "/var/lib/redflag-agent", "--token", r.Run("token", "create"),
 	}, flags...)
 	r.holder = CommandOn(context.Background(), on, "nice", args...)
@@ -190,6 +190,18 @@ func (r *PrivateRoot) Sh(script string) (output string, err error) {
 	cmd.WaitDelay = time.Second
 	out, err := cmd.CombinedOutput()
 	return strings.TrimSpace(string(out)), err
+}
+
+// StopAgent stops the agent as a service manager does, and waits until it has exited.
+func (r *PrivateRoot) StopAgent() {
+	r.T.Helper()
+	r.Must("touch /run/agent.off; pid=$(cat /run/agent.pid); kill $pid; while test -d /proc/$pid; do sleep 0.1; done")
+}
+
+// StartAgent lets the agent run again after StopAgent.
+func (r *PrivateRoot) StartAgent() {
+	r.T.Helper()
+	r.Must("rm /run/agent.off")
 }
 
 // ResizeDisk sets the room for what is written in the root, such as "2g".

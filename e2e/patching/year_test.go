@@ -96,7 +96,7 @@ func newDatedFleet(t *testing.T, today time.Time) *datedFleet {
 // skipTo switches everything off until a day on which the source has a new version.
 func (f *datedFleet) skipTo(day time.Time, version string) {
 	for _, m := range f.machines {
-		m.Must("touch /run/agent.off; pid=$(cat /run/agent.pid); kill $pid; while test -d /proc/$pid; do sleep 0.1; done")
+		m.StopAgent()
 	}
 	f.First.Stop()
 	f.calendar.Jump(day)
@@ -105,7 +105,7 @@ func (f *datedFleet) skipTo(day time.Time, version string) {
 	f.First.Start()
 	f.Retry("the node answers", "nodes")
 	for _, m := range f.machines {
-		m.Must("rm /run/agent.off")
+		m.StartAgent()
 		f.Eventually(m.Agent+" polls", func() bool {
 			var agent struct {
 				Presence harness.LastPoll `json:"presence"`
