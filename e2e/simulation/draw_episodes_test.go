@@ -20,7 +20,7 @@ var episodes = []feature{
 	{"unplug", 2, func(d *drawing) { d.absence("unplug", "connect") }},
 }
 
-// varyFleet adds a ship or many machines.
+// varyFleet adds a ship or many machines, and restarts some.
 func (d *drawing) varyFleet() {
 	var more []string
 	if d.features["ship"] {
@@ -34,6 +34,9 @@ func (d *drawing) varyFleet() {
 	if len(more) > 0 {
 		d.add("machines", strings.Join(more, " "), "ring=beta")
 		d.machines = slices.Concat(d.machines, more)
+	}
+	for d.chance(25) {
+		d.add("restart", d.machine())
 	}
 }
 

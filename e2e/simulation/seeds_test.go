@@ -33,7 +33,7 @@ const (
 // a node ignores a turn. After a change of draw, break each of these on purpose and choose the seeds again.
 var fixedSeeds = []uint64{1145, 2011, 2932, 1878}
 
-// findingSeeds show faults of 1.0.0: a second set that ships a halted version, a cut-off node that hides a pause, and,
+// findingSeeds have found faults: a second set that ships a halted version, a cut-off node that hides a pause, and,
 // depending on which machine breaks, a correction that never ends. Each must keep the steps that matter for that.
 var findingSeeds = []struct {
 	seed  uint64
