@@ -352,8 +352,8 @@ bin/releases/packages-%: | $(GOBIN)/nfpm
 
 old-binaries: $(patsubst e2e/compat/versions/%,bin/releases/redflag-%,$(wildcard e2e/compat/versions/*)) ## Build the binaries of all released versions from their commits
 
-test-upgrade: old-binaries $(TESTERS) ## Upgrade clusters of all released versions node by node
-	@$(call RUN_TESTS,REDFLAG_TESTS=release,-run '^(TestUpgradeNodeByNode|TestUpgradedAgentContinuesItsDownload|TestSiteWithBothVersionsPaysOneCopy)$$',./e2e/upgrade ./e2e/network,$(CORES))
+test-upgrade: old-binaries $(TESTERS) ## Upgrade a cluster of the last release node by node, and update the agents of all releases
+	@$(call RUN_TESTS,REDFLAG_TESTS=release,-run '^(TestUpgradeNodeByNode|Test.*UpdateThemselves|TestAgentRollsBackWhatAReleasedOneInstalled|TestUpgradedAgentContinuesItsDownload|TestSiteWithBothVersionsPaysOneCopy)$$',./e2e/upgrade ./e2e/network,$(CORES))
 
 .PHONY: module-path
 module-path: ## Give the Go module the path under which it is published (MODULE=example.org/owner/redflag)
