@@ -16,10 +16,11 @@ var changing = strings.Fields(`last_poll next_poll last_seen seen_at rtt load ve
 	last_contact bytes unit protocol go conditions`)
 
 // changes reports whether a field of the object at a path changes by itself. An agent catches up with the
-// newest settings and signed metadata once it runs.
+// newest settings and signed metadata once it runs, and the advice of a health check is worded by the running version.
 func changes(path, field string) bool {
 	catchesUp := strings.HasSuffix(path, ".presence") && (field == "signed" || field == "settings_version")
-	return catchesUp || slices.Contains(changing, field)
+	advises := strings.Contains(path, ".checks[") && field == "advice"
+	return catchesUp || advises || slices.Contains(changing, field)
 }
 
 // Values lists the fields in JSON text with their contents, one per line. The text may hold several JSON
@@ -84,7 +85,7 @@ func lines(v any, at string, values bool) (out []string) {
 		for i, e := range v {
 			name := ""
 			if values {
-				name = nameOf(v, i)
+				name = nameOf(v, at, i)
 			}
 			out = append(out, lines(e, at+"["+name+"]", values)...)
 		}
@@ -98,9 +99,13 @@ func lines(v any, at string, values bool) (out []string) {
 	return out
 }
 
-// nameOf returns the field that identifies an element of a list, or its position.
-func nameOf(list []any, i int) string {
-	for _, key := range []string{"id", "agent_id", "key", "name", "change", "version", "seq", "check", "what"} {
+// nameOf returns the field that identifies an element of the list at a path, or its position.
+func nameOf(list []any, path string, i int) string {
+	keys := []string{"id", "agent_id", "key", "name", "change", "version", "seq", "check", "what"}
+	if path == "" { // not every release has this field in the lists within an object
+		keys = append(keys, "rollout")
+	}
+	for _, key := range keys {
 		seen := map[string]bool{}
 		for _, e := range list {
 			if m, ok := e.(map[string]any); ok && m[key] != nil {
