@@ -159,7 +159,7 @@ func (e *Engine) runStage(ctx context.Context, how Installer, job *Job) (done bo
 		}
 		return false, e.checkHealthAndContact(ctx, how, job)
 	case StageCommitting:
-		if job.resumed && !how.Repeatable() {
+		if job.resumed && !mayRepeat(how) {
 			return false, e.startRollback(job, errInterrupted)
 		}
 		return false, e.nextOrRollBack(job, StageCleaning, how.Commit(steady, job))
@@ -211,7 +211,7 @@ func (j *Job) NotifyBegin() error {
 var errInterrupted = errors.New("the install was interrupted")
 
 func (e *Engine) apply(ctx context.Context, how Installer, job *Job) error {
-	if job.resumed && !how.Repeatable() {
+	if job.resumed && !mayRepeat(how) {
 		return e.startRollback(job, errInterrupted)
 	}
 	restart, err := how.Apply(ctx, job)

@@ -22,7 +22,7 @@ type execInstaller struct {
 	host *Host
 }
 
-func (x *execInstaller) Repeatable() bool { return false }
+func (x *execInstaller) neverRepeat() {}
 
 func (x *execInstaller) Stage(ctx context.Context, job *Job) error {
 	if err := x.archiveInstaller.Stage(ctx, job); err != nil {

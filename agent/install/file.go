@@ -22,9 +22,6 @@ const (
 // it. Other installers use it to store their payloads.
 type FileInstaller struct{ Store *versions.Store }
 
-// Repeatable returns true, because switching a link can be repeated.
-func (f *FileInstaller) Repeatable() bool { return true }
-
 // Stage writes the file into the store.
 func (f *FileInstaller) Stage(_ context.Context, job *Job) error {
 	return f.writeVersion(job, job.writeFile)

@@ -8,11 +8,10 @@ import (
 )
 
 // Installer installs payloads of one type. After a crash the interrupted method is called again. The exceptions are
-// Apply and Commit if Repeatable returns false: the engine then rolls back instead.
+// Apply and Commit of an unrepeatable installer: the engine then rolls back instead.
 //
 // An installer may also implement the other interfaces of this file.
 type Installer interface {
-	Repeatable() bool
 	// Stage writes the new version to disk and does not change the running one.
 	Stage(ctx context.Context, job *Job) error
 	// Apply makes the new version the running one.
@@ -37,6 +36,17 @@ var (
 	// ErrRebootAgain from Verify or Commit returns the job to its reboot stage, to repeat a trial boot.
 	ErrRebootAgain = errors.New("the trial boot is repeated")
 )
+
+// unrepeatable is an installer that runs a program of the user, which may not expect to run twice.
+type unrepeatable interface {
+	neverRepeat()
+}
+
+// mayRepeat reports whether an Apply or Commit that a crash has interrupted may be called again.
+func mayRepeat(how Installer) bool {
+	_, never := how.(unrepeatable)
+	return !never
+}
 
 // AfterHooker is an installer that records the machine's state after Job.Begin has run the administrator's hooks.
 type AfterHooker interface {

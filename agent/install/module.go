@@ -22,7 +22,7 @@ type moduleInstaller struct {
 	host *Host
 }
 
-func (m *moduleInstaller) Repeatable() bool { return false }
+func (m *moduleInstaller) neverRepeat() {}
 
 func (m *moduleInstaller) workDir(job *Job) string {
 	return m.Store.Path(job.New.Name, versions.DirModule)

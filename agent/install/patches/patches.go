@@ -39,15 +39,15 @@ type Installer struct {
 	files *install.FileInstaller // stores the set's own file, and makes it the current version
 }
 
-var _ interface {
-	install.Installer
-	install.AfterHooker
-	install.Postponer
-	install.PartialReverter
-	install.RevertVerifier
-	install.KernelChanger
-	install.ServiceWatcher
-} = (*Installer)(nil)
+var (
+	_ install.Installer       = (*Installer)(nil)
+	_ install.AfterHooker     = (*Installer)(nil)
+	_ install.Postponer       = (*Installer)(nil)
+	_ install.PartialReverter = (*Installer)(nil)
+	_ install.RevertVerifier  = (*Installer)(nil)
+	_ install.KernelChanger   = (*Installer)(nil)
+	_ install.ServiceWatcher  = (*Installer)(nil)
+)
 
 // Register returns an installer that works on the engine's store and host, and makes the engine use it for patch sets.
 func Register(e *install.Engine) *Installer {
@@ -55,9 +55,6 @@ func Register(e *install.Engine) *Installer {
 	e.Register(api.InstallPatches, p)
 	return p
 }
-
-// Repeatable returns true, because the package manager continues an install that was interrupted.
-func (p *Installer) Repeatable() bool { return true }
 
 // manager returns the package manager of the machine.
 func (p *Installer) manager() (packages.Manager, error) {
