@@ -94,9 +94,8 @@ func (a *announceLoop) waitWhileListed(ctx context.Context) {
 	sh := a.sh
 	s := a.sh.s
 	for range backoff.Rounds(ctx, 0, &s.changed) {
-		listed := s.cfg.Listed != nil && s.cfg.Listed()
 		hasPeers := sh.conns.visited.Load() || len(sh.conns.all()) > 0
-		if !listed || hasPeers || !sh.payload.IsComplete() {
+		if !s.cfg.Listed || hasPeers || !sh.payload.IsComplete() {
 			return
 		}
 	}

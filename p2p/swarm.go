@@ -69,9 +69,9 @@ type Config struct {
 	Damaged func(Damage)
 	// Dropped, if not nil, is notified when a payload is no longer shared, for whatever reason.
 	Dropped *backoff.Signal
-	// Listed, if not nil, reports whether trackers list this machine as a seed even without announces. While they
-	// do, a complete payload is announced only when peers connect. It must not block.
-	Listed func() bool
+	// Listed says that trackers list this machine as a seed even without announces. A complete payload is then
+	// announced only when peers connect.
+	Listed bool
 	// Pace, if not nil, slows down announces. It is called after each announce of a download that is connected to a
 	// node, and the next announce waits until the returned function reports false. Neither may block.
 	Pace func() (tooSoon func() bool)

@@ -45,7 +45,7 @@ const (
 )
 
 // elections chooses with the neighbours which machine gets a file for the whole site, and copies the file from that machine.
-// It is safe for concurrent use. Only roles changes, and needs no lock.
+// It is safe for concurrent use. Only the field roles changes, and it needs no lock.
 type elections struct {
 	id         string // of this agent
 	neighbours *neighbours

@@ -28,7 +28,7 @@ const (
 )
 
 // neighbours sends requests to the site's other machines, and skips those that have been too slow. It is safe for concurrent
-// use. Only slow changes, and has its own lock.
+// use. Only the field slow changes, and it has its own lock.
 type neighbours struct {
 	addrs func(context.Context) map[string]string // returns their addresses by ID
 	http  *http.Client

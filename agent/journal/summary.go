@@ -8,8 +8,8 @@ import (
 	"redflag/api"
 )
 
-// bucketSummary has the summary of the last scan, also of a failed one. That cannot be in bucketScans, where earlier
-// versions expect the time of a scan with a result.
+// bucketSummary has the summary of the last scan, also of a failed one. That cannot be in bucketScans, which has
+// only the times of scans with a result.
 var (
 	bucketSummary = []byte("summary")
 	keySummary    = []byte("last")

@@ -83,7 +83,7 @@ func debianServer(t *testing.T) (dir string, pending []string) {
 	return build.Dir, pending
 }
 
-// TestRollbackOfRealUpdates is TestRollbackIsTheInverse of agent/install with the pending updates of a Debian server whose
+// TestRollbackOfRealUpdates is TestRollbackIsTheInverse of agent/install/patches with the pending updates of a Debian server whose
 // configuration files are all edited. The source has none of the previous versions.
 func TestRollbackOfRealUpdates(t *testing.T) {
 	dir, pending := debianServer(t)
@@ -145,7 +145,7 @@ func needingSiblings(pending []string) map[string][]string {
 	return siblings
 }
 
-// TestRealPackagesFailWithTheirSiblings is TestFailedPackageTakesItsSiblingsAlong of agent/install with ten of Debian's updates.
+// TestRealPackagesFailWithTheirSiblings is TestFailedPackageTakesItsSiblingsAlong of agent/install/patches with ten of Debian's updates.
 func TestRealPackagesFailWithTheirSiblings(t *testing.T) {
 	dir, pending := debianServer(t)
 	siblings := needingSiblings(pending)

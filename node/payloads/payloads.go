@@ -136,7 +136,7 @@ func (p *Store) Open(cfg p2p.Config) error {
 	}
 	cfg.Dir, cfg.Upload, cfg.Download = p.replica.Path("swarm"), p.rateLimits.Upload, p.rateLimits.Download
 	cfg.Limit = p.rateLimits.Limit
-	cfg.Listed = func() bool { return true } // a node is the tracker, and needs no peers for a complete payload
+	cfg.Listed = true // a node is the tracker, and needs no peers for a complete payload
 	cfg.CloseIdle = true
 	cfg.Dropped = &p.dropped
 	var err error

@@ -173,7 +173,7 @@ func (s *Swarm) join(ctx context.Context) (*peers, error) {
 		SiteUpload: s.cfg.Limits.siteUpload, SiteDownload: s.cfg.Limits.siteDownload,
 		Connected: s.connected, Corrupt: s.reportCorrupt, Banned: s.reportBanned, Damaged: s.damages.found, Logger: s.cfg.Logger,
 		Pace:   s.cfg.Limits.Pace,
-		Listed: func() bool { return true }, // each poll tells the node what this machine seeds
+		Listed: true, // each poll tells the node what this machine seeds
 	})
 	if err != nil {
 		_ = ln.Close()
