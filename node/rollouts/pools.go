@@ -11,6 +11,7 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/base/telemetry"
+	"redflag/internal/wire/protocol"
 	"redflag/node/access"
 	"redflag/node/presence"
 	"redflag/node/web"
@@ -61,6 +62,8 @@ func unfit(p *api.Presence, lease time.Duration) string {
 	switch {
 	case p == nil || time.Since(p.LastPoll) > lease:
 		return "silent"
+	case protocol.UpdateOnly(p.Protocol):
+		return "its agent is too old; update it: redflag agents update"
 	case p.Readiness != nil && p.Readiness.Degraded != "":
 		return "degraded: " + p.Readiness.Degraded
 	case p.Readiness != nil && len(p.Readiness.Blocked) > 0:

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/wire/protocol"
 )
 
 // The leader keeps the last polls while a node does not answer, and does not depend on the clocks
@@ -34,4 +35,11 @@ func TestLastPolls(t *testing.T) {
 	require.Equal(t, start.Add(4*time.Minute), h.last("a1"), "a clock that is ahead must not hide later polls")
 	h.note(nil, nil, start.Add(time.Minute))
 	require.Empty(t, h.of)
+}
+
+// The task would wait for the agent's update, although other members are free.
+func TestOldAgentGetsNoTaskOfThePool(t *testing.T) {
+	t.Parallel()
+	require.Contains(t, unfit(&api.Presence{LastPoll: time.Now(), Protocol: protocol.AllCommands - 1}, time.Hour), "redflag agents update")
+	require.Empty(t, unfit(&api.Presence{LastPoll: time.Now(), Protocol: protocol.AllCommands}, time.Hour))
 }
