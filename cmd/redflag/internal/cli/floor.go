@@ -55,6 +55,11 @@ func (c *floorCheck) RoundTrip(req *http.Request) (*http.Response, error) {
 	return c.next.RoundTrip(req)
 }
 
+// CloseIdleConnections lets http.Client.CloseIdleConnections reach the connections.
+func (c *floorCheck) CloseIdleConnections() {
+	(&http.Client{Transport: c.next}).CloseIdleConnections()
+}
+
 // servesUpgrade reports whether an operator needs a request to upgrade a cluster: to list and check the nodes, to save a
 // snapshot, and to remove a dead node. Signing out works everywhere too.
 func servesUpgrade(req *http.Request) bool {
