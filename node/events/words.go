@@ -54,7 +54,7 @@ var regionWords = map[api.EventKind]wording{
 }
 
 var outdatedWords = wording{
-	"{machines} {has} an agent that is too old: it gets no patches and no other command, and its scans do not count",
+	"{machines} {has} an agent that is too old: it gets no patches and no other command, its scans do not count, and later waves of a rollout wait for it",
 	"publish the current binary with --type self, and update the agents: redflag agents update --version VERSION --to all",
 }
 

@@ -84,7 +84,7 @@ func (ro *Rollouts) tooOld(kind api.Kind, members *roaring.Bitmap) string {
 	if outdated.IsEmpty() || protocol.Lowest(kind) < protocol.AllCommands {
 		return ""
 	}
-	return "the agent is too old on " + ro.machines(outdated) + ", so the rollout waits there; update it: redflag agents update"
+	return "the agent is too old on " + ro.machines(outdated) + ", so the rollout waits there, and its later waves wait too; update it: redflag agents update"
 }
 
 // withoutFailureLimit warns of waves that no number of failures halts. The node cannot add the CLI's default: the plan
