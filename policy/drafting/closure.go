@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"redflag/api"
+	"redflag/internal/wire/ownversion"
 )
 
 // update is a version of a package, with the machines that lack it.
@@ -45,7 +46,7 @@ func (a *Approval) fileOf(x offer, hint api.Content) api.Content {
 func (a *Approval) grow(d *api.PatchDraft, updates []update, belongs func(u update, x, to offer) bool) (added []update) {
 	updates = slices.DeleteFunc(slices.Clone(updates), func(u update) bool {
 		withheld := a.omitsUpdate(u) || u.pending.Untested || a.barredBy(u.PatchPackage) != ""
-		return withheld || len(a.offered.find(u.PatchPackage)) == 0
+		return withheld || ownversion.IsAhead(u.Name, u.Version, d.OldestNode) || len(a.offered.find(u.PatchPackage)) == 0
 	})
 	for i := 0; i < len(d.Set.Packages); i++ {
 		to := a.offered.find(d.Set.Packages[i])[0]

@@ -125,14 +125,17 @@ func TestSetTakesNoAgentBeyondItsNodes(t *testing.T) {
 	t.Parallel()
 	for oldest, want := range map[string][]string{"2.1.0": nil, "2.0.9": {"redflag 2.1.0-1"}, "": {"redflag 2.1.0-1"}} {
 		n := &lyingNode{files: map[string][]byte{}}
-		index := n.source(t, newKey(t, "vendor"), stanza("openssl", "3.0.2"), stanza("redflag", "2.1.0-1"))
+		index := n.source(t, newKey(t, "vendor"), "Depends: redflag\n"+stanza("openssl", "3.0.2"), stanza("redflag", "2.1.0-1"))
 		n.draft = api.PatchDraft{
 			Ready: true, Agents: 1, Pending: make([]api.PatchPending, 2), OldestNode: oldest,
 			Set: api.PatchSet{Indexes: []api.FrozenIndex{index}, Packages: []api.PatchPackage{named("openssl", "3.0.2"), named("redflag", "2.1.0-1")}},
 		}
-		d, err := n.approval(t).Draft(t.Context())
+		approval := n.approval(t)
+		d, err := approval.Draft(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, want, d.AheadOfNodes, oldest)
+		needed := []api.PackageChange{{Name: "redflag", Arch: "amd64", Version: "2.1.0-1", For: "openssl"}}
+		approval.join(&d.PatchDraft, Answer{Result: &api.PatchResult{Companions: needed}})
 		require.Len(t, d.Set.Packages, 2-len(want), oldest)
 	}
 }
