@@ -21,8 +21,9 @@ import (
 // layers lists the directories of the product, the lowest layer first. A package may depend on
 // its own directory and on lower layers, and not on other directories of its layer.
 var layers = [][]string{
-	{"internal/wire/bringproto", "internal/wire/copies", "internal/base/memory", "internal/wire/protocol", "internal/distro/rpmfile", "internal/base/secreturl"},
+	{"internal/wire/bringproto", "internal/wire/copies", "internal/base/memory", "internal/distro/rpmfile", "internal/base/secreturl"},
 	{"api", "internal/base/backoff", "internal/deltas/chunkdiff", "payload/internal/compact", "internal/deltas/gziptokens", "internal/net/lan", "internal/wire/rootoffer", "internal/net/sockets", "internal/base/text", "packaging"},
+	{"internal/wire/protocol"},
 	{"policy/blocked", "internal/base/durable", "internal/distro/excluded", "internal/net/failover", "internal/wire/failures", "internal/wire/footprint", "internal/oidc/idtoken", "internal/notify/incidents", "internal/testing/netlab", "internal/net/outbound", "internal/wire/waits", "ratelimit"},
 	{"internal/net/ratelimits", "internal/oidc/issuer", "internal/net/meter", "internal/base/telemetry", "internal/base/textfile"},
 	{"internal/base/configfile", "internal/wire/shortpoll"},
