@@ -42,6 +42,7 @@ func TestCLIOnlyHelpsToUpgradeAnEarlierRelease(t *testing.T) {
 	require.Contains(t, m.Run("nodes"), "n1")
 	shown, _, _ := m.Try("health", "--all") // a new cluster may have warnings
 	require.Contains(t, shown, "n1")
+	require.Contains(t, shown, "Whether all is well is not known")
 	m.Run("snapshot", "save", m.Path("state.snapshot"))
 
 	m.Bin = itsCLI
