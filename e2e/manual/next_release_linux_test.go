@@ -34,7 +34,7 @@ mv timer /var/lib/redflag-patches
 systemctl enable --now redflag-patches.timer`
 )
 
-// TestFleetIsUpgradedByApt takes a fleet of 1.0.0 with a policy to this version, and at last returns its node to 1.0.0.
+// TestFleetIsUpgradedByApt takes a fleet of 1.0.0 with a policy to this version. Its node migrates its database at the restart.
 func TestFleetIsUpgradedByApt(t *testing.T) {
 	if os.Getenv("REDFLAG_MANUAL") == "" {
 		t.Skip("make test-manual runs this test")
@@ -74,13 +74,6 @@ func TestFleetIsUpgradedByApt(t *testing.T) {
 		till.run("apt-get update") // as apt's timer does in that time; the agent leaves fresh lists alone
 	}
 	s.patchDay(you, "3.0.23-1")
-
-	s.server.run("systemctl stop redflag-node")
-	r.open("release.md").skipTo("apt list").through("--allow-downgrades", s.server)
-	s.server.run("redflag snapshot restore /var/lib/redflag-node/before-upgrade.snapshot --data-dir /var/lib/redflag-node --yes")
-	s.server.run("systemctl start redflag-node")
-	you.await("redflag nodes", `^eu1 .* 1\.0\.0( |$)`)
-	you.awaitAgent(s.canary.name)
 }
 
 func (s shop) setUpOldFleet(you *machine) {
