@@ -9,8 +9,10 @@ import (
 	"go/parser"
 	"go/token"
 	"io"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -272,4 +274,29 @@ func describe(f *ast.File, file string) string {
 		return "the package comment must start with " + want
 	}
 	return ""
+}
+
+// release matches the commit of a released version, and a version number after a word that introduces one.
+var release = regexp.MustCompile(`\b(d6536bc|993e4e2|1fa3513|b90709c|df8abc3d|f9356806|6cdeb001)|(?i:\b(of|up to|before|since|from|than|release) \d+\.\d+\.0\b)`)
+
+// The product knows one version. Only the migration and the readers of stored data know that there were others.
+func TestNoCodeForOldPrograms(t *testing.T) {
+	for _, p := range packages(t, "linux") {
+		files, err := filepath.Glob(filepath.Join(p.Dir, "*.go"))
+		require.NoError(t, err)
+		for _, file := range files {
+			words := strings.Split(strings.TrimSuffix(filepath.Base(file), ".go"), "_")
+			if slices.Contains(words, "old") {
+				t.Errorf("%s: delete code for old programs, and put \"stored\" into the name of a file that reads stored data", file)
+			}
+			if isTool(p.path()) || p.path() == "consensus/migrate" || slices.Contains(words, "stored") || slices.Contains(words, "test") {
+				continue
+			}
+			source, err := os.ReadFile(file)
+			require.NoError(t, err)
+			if found := release.Find(source); found != nil {
+				t.Errorf("%s names a released version: %q", file, found)
+			}
+		}
+	}
 }
