@@ -21,19 +21,19 @@ const (
 // as the node belongs to a cluster. If the cluster already uses newer entries, it
 // refuses, and the node stops before it has to apply one.
 func (c *Cluster) announce() {
-	if c.cfg.Level > state.LevelUnproven {
-		c.awaitEnrolment()
+	if c.cfg.Sign == nil {
+		return
 	}
+	c.awaitEnrolment()
 	c.prepareDowngrade()
+	c.dropLogPrefix()
 	refused := backoff.Backoff{Base: announcePause, Limit: longestAnnouncePause}
 	for c.ctx.Err() == nil {
 		if c.State().LevelOfNode(c.cfg.NodeID) == c.cfg.Level {
 			return
 		}
 		entry := state.Announce{NodeID: c.cfg.NodeID, Level: c.cfg.Level}
-		if c.cfg.Sign != nil {
-			entry.PublicKey, entry.Signature = c.cfg.Sign(state.LevelClaim(entry.NodeID, entry.Level))
-		}
+		entry.PublicKey, entry.Signature = c.cfg.Sign(state.LevelClaim(entry.NodeID, entry.Level))
 		result, err := c.Propose(c.ctx, state.TypeAnnounce, entry)
 		switch {
 		case err != nil:

@@ -4,9 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/ed25519"
-	"crypto/sha256"
-	"crypto/x509"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -256,7 +253,6 @@ func fullBatches() [][]byte {
 		}
 		log = append(log, entry)
 	}
-	benchNodes(add)
 	benchSetUp(add)
 	for rollout := range benchRollouts {
 		for step := range benchSteps {
@@ -397,35 +393,8 @@ const benchTimeout = 5 * time.Second
 
 func benchCluster(b *testing.B) *consensustest.Cluster {
 	b.Helper()
-	c := consensustest.NewCluster(b, 3, func(cfg *consensus.Config) { cfg.Timeout, cfg.Sign = benchTimeout, benchSigner(cfg.NodeID) })
-	leader := c.Node(c.Leader())
-	benchNodes(mustCommit(leader))
-	require.Equal(b, state.Level, leader.State().Level())
+	c := consensustest.NewCluster(b, 3, func(cfg *consensus.Config) { cfg.Timeout = benchTimeout })
 	return c
-}
-
-// benchNodes enrols three nodes and announces their level, so that the state machine follows today's rules.
-func benchNodes(apply func(state.EntryType, any)) {
-	secret := make([]byte, 32)
-	apply(state.TypeCreateToken, state.CreateToken{Token: api.Token{ID: "nodes", Kind: api.TokenNode, Seats: 3}, SecretHash: secret, TTL: time.Hour})
-	for i := range 3 {
-		id := consensustest.Name(i)
-		public, signature := benchSigner(id)(state.LevelClaim(id, state.Level))
-		node := api.Node{ID: id, Region: "region-0", MeshAddr: id + ":7420", KeyID: fmt.Sprintf("%x", sha256.Sum256(public))}
-		apply(state.TypePutNode, state.PutNode{Node: node, TokenID: "nodes", TokenSecretHash: secret})
-		apply(state.TypeAnnounce, state.Announce{NodeID: id, Level: state.Level, PublicKey: public, Signature: signature})
-	}
-}
-
-// benchSigner returns the consensus.Config.Sign of a node.
-func benchSigner(id string) func([]byte) ([]byte, []byte) {
-	seed := sha256.Sum256([]byte(id))
-	key := ed25519.NewKeyFromSeed(seed[:])
-	public, err := x509.MarshalPKIXPublicKey(key.Public())
-	if err != nil {
-		panic(err)
-	}
-	return func(text []byte) ([]byte, []byte) { return public, ed25519.Sign(key, text) }
 }
 
 // ourThroughput returns the records per second that callers on all three nodes

@@ -57,6 +57,9 @@ func Open(cfg Config) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := s.catchUp(); err != nil {
+		return nil, errors.Join(err, s.close())
+	}
 	c := &Cluster{
 		cfg: cfg, storage: s, leadership: newLeadership(), peerClosed: make(chan struct{}, 1), tickWanted: make(chan struct{}, 1),
 		opened: make(chan struct{}), done: make(chan struct{}), broken: make(chan error, 1), failed: make(chan error, 1),
@@ -72,8 +75,8 @@ func Open(cfg Config) (*Cluster, error) {
 	}
 	notify := make(chan bool, 1)
 	c.transport = newTransport(c)
-	recent, _ := raft.NewLogCache(cachedEntries, s.log) // it fails only for a size of 0
-	c.raft, err = raft.NewRaft(cfg.raft(notify), c.fsm, recent, s.log, s.snapshots, c.transport)
+	s.served.LogCache, _ = raft.NewLogCache(cachedEntries, s.log) // it fails only for a size of 0
+	c.raft, err = raft.NewRaft(cfg.raft(notify), c.fsm, &s.served, s.log, s.snapshots, c.transport)
 	if err != nil {
 		c.cancel()
 		stopped()

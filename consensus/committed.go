@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"iter"
 	"os"
 
 	"github.com/hashicorp/raft"
@@ -36,26 +37,42 @@ func (m committedMark) get() (index, term uint64) {
 	return binary.BigEndian.Uint64(b[:]), binary.BigEndian.Uint64(b[8:])
 }
 
-// replay applies the log up to the mark. The state must include the snapshot at the index snapshot. A mark
-// whose entry is not in the log with the same term belongs to another log, and is ignored.
-func (s *storage) replay(snapshot uint64) error {
-	first := max(s.machine.Applied(), snapshot) + 1
+// replay applies the log from the index first up to the mark. A mark whose entry is not in the log with the same
+// term belongs to another log, and is ignored.
+func (s *storage) replay(first uint64) error {
 	last, term := s.committed.get()
 	var log raft.Log
 	if err := s.log.GetLog(last, &log); last < first || errors.Is(err, raft.ErrLogNotFound) || (err == nil && log.Term != term) {
 		return nil
 	}
-	for index := first; index <= last; index++ {
-		var log raft.Log
-		if err := s.log.GetLog(index, &log); err != nil {
-			return fmt.Errorf("replay entry %d: %w", index, err)
+	return s.apply(first, last)
+}
+
+// apply applies the log entries from first to last.
+func (s *storage) apply(first, last uint64) error {
+	for e, err := range s.entries(first, last) {
+		if err == nil {
+			_, err = s.machine.Apply(e)
 		}
-		if log.Type != raft.LogCommand {
-			continue
-		}
-		if _, err := s.machine.Apply(state.Entry{Index: index, Data: log.Data}); err != nil {
+		if err != nil {
 			return fmt.Errorf("replay log: %w", err)
 		}
 	}
 	return nil
+}
+
+// entries yields those log entries from first to last that are for the state.
+func (s *storage) entries(first, last uint64) iter.Seq2[state.Entry, error] {
+	return func(yield func(state.Entry, error) bool) {
+		for index := first; index <= last; index++ {
+			var log raft.Log
+			if err := s.log.GetLog(index, &log); err != nil {
+				yield(state.Entry{}, fmt.Errorf("read entry %d: %w", index, err))
+				return
+			}
+			if log.Type == raft.LogCommand && !yield(state.Entry{Index: index, Data: log.Data}, nil) {
+				return
+			}
+		}
+	}
 }

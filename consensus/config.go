@@ -61,7 +61,7 @@ type Config struct {
 	// KeepFree is how many bytes that snapshot must leave free on its disk. The default is 0.
 	KeepFree int64
 	// Sign signs text with this node's key, and also returns the public key (PKIX DER). If Sign is
-	// nil, the node announces at most state.LevelUnproven.
+	// nil, the node announces no level.
 	Sign func(text []byte) (publicKey, signature []byte)
 	// Now is the clock that stamps entries on the leader. The default is time.Now.
 	Now func() time.Time
@@ -105,9 +105,6 @@ func (c Config) filled() Config {
 	}
 	if c.Level == 0 {
 		c.Level = state.Level
-	}
-	if c.Sign == nil {
-		c.Level = min(c.Level, state.LevelUnproven)
 	}
 	if c.Now == nil {
 		c.Now = time.Now

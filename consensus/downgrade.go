@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/consensus/state"
 	"redflag/internal/base/backoff"
 	"redflag/internal/base/durable"
 	"redflag/internal/base/telemetry"
@@ -33,10 +34,9 @@ func (c *Cluster) DowngradeError() error {
 	return *failure
 }
 
-// upgrading reports whether the cluster uses the level of an earlier version. Level 1 is that of a new cluster.
+// upgrading reports whether the cluster still uses the level of the last release.
 func (c *Cluster) upgrading() bool {
-	level := c.State().Level()
-	return level > 1 && level < c.cfg.Level
+	return c.State().Level() == state.Floor && c.cfg.Level > state.Floor
 }
 
 // prepareDowngrade returns once the snapshot is saved or not needed, or the node stops.

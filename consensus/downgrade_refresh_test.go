@@ -3,10 +3,13 @@ package consensus
 import (
 	"bytes"
 	"context"
+	"crypto/ed25519"
+	"crypto/sha256"
+	"crypto/x509"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,7 +26,7 @@ import (
 func TestRefreshedSnapshotStillServesADowngrade(t *testing.T) {
 	tier.CI(t, "runs a node for two simulated hours")
 	synctest.Test(t, func(t *testing.T) {
-		const earlier = state.LevelUnproven - 1
+		const earlier = state.Floor
 		dir := t.TempDir()
 		c := openAtLevel(t, dir, earlier)
 		defer func() {
@@ -32,7 +35,20 @@ func TestRefreshedSnapshotStillServesADowngrade(t *testing.T) {
 		}()
 		require.NoError(t, c.Bootstrap())
 		time.Sleep(time.Minute)
-		commit(t, c, state.TypePutNode, state.PutNode{Node: api.Node{ID: "n2", Region: "eu", MeshAddr: "127.0.0.3:7420", KeyID: strings.Repeat("2", 64)}})
+		secret := make([]byte, sha256.Size)
+		commit(t, c, state.TypeCreateToken, state.CreateToken{Token: api.Token{ID: "nodes", Kind: api.TokenNode, Seats: 1}, SecretHash: secret, TTL: time.Hour})
+		for _, id := range []string{"n1", "n2"} {
+			public, _ := signerOf(id)(nil)
+			node := api.Node{ID: id, Region: "eu", MeshAddr: id + ":7420", KeyID: fmt.Sprintf("%x", sha256.Sum256(public))}
+			commit(t, c, state.TypePutNode, state.PutNode{Node: node, TokenID: "nodes", TokenSecretHash: secret})
+		}
+		announce := func(level int) {
+			e := state.Announce{NodeID: "n2", Level: level}
+			e.PublicKey, e.Signature = signerOf("n2")(state.LevelClaim("n2", level))
+			commit(t, c, state.TypeAnnounce, e)
+		}
+		announce(earlier)
+		time.Sleep(time.Minute)
 		require.NoError(t, c.Close(t.Context()))
 
 		c = openAtLevel(t, dir, earlier+1)
@@ -49,7 +65,7 @@ func TestRefreshedSnapshotStillServesADowngrade(t *testing.T) {
 		refreshed := savedAfter(downgradeRefresh)
 		require.Greater(t, refreshed.Header.Index, first.Header.Index)
 
-		commit(t, c, state.TypeAnnounce, state.Announce{NodeID: "n2", Level: earlier + 1})
+		announce(earlier + 1)
 		require.Equal(t, refreshed.Header.Index, savedAfter(downgradeRefresh).Header.Index, "the level has risen")
 
 		restored, err := state.Open(t.TempDir())
@@ -66,9 +82,17 @@ func openAtLevel(t *testing.T, dir string, level int) *Cluster {
 	ln, err := new(memnet.Net).Host("127.0.0.2").Listen(t.Context(), &net.ListenConfig{}, "tcp", ":7420")
 	require.NoError(t, err)
 	c, err := Open(Config{
-		NodeID: "n1", Addr: ln.Addr().String(), Dir: dir, Listener: ln, Level: level, DowngradeFile: filepath.Join(dir, "saved"),
+		NodeID: "n1", Addr: ln.Addr().String(), Dir: dir, Listener: ln, Level: level, Sign: signerOf("n1"), DowngradeFile: filepath.Join(dir, "saved"),
 		Dial: func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed },
 	})
 	require.NoError(t, err)
 	return c
+}
+
+// signerOf returns the Config.Sign of a node. consensustest has the same, but imports this package.
+func signerOf(id string) func(text []byte) (publicKey, signature []byte) {
+	seed := sha256.Sum256([]byte(id))
+	key := ed25519.NewKeyFromSeed(seed[:])
+	public, _ := x509.MarshalPKIXPublicKey(key.Public())
+	return func(text []byte) ([]byte, []byte) { return public, ed25519.Sign(key, text) }
 }

@@ -17,16 +17,17 @@ import (
 
 func TestLevelRisesOnlyAfterEachNodeHasSavedItsState(t *testing.T) {
 	t.Parallel()
-	const nodes, earlier = 3, state.LevelUnproven - 1
+	const nodes, earlier = 3, state.Floor
 	dir := t.TempDir()
 	file := func(i int) string { return filepath.Join(dir, consensustest.Name(i)) }
 	level := earlier
 	var keepFree int64
-	c := consensustest.NewCluster(t, nodes, func(cfg *consensus.Config) {
+	c := consensustest.NewCluster(t, nodes, consensustest.Signing, func(cfg *consensus.Config) {
 		cfg.Level = level
 		cfg.KeepFree = keepFree
 		cfg.DowngradeFile = filepath.Join(dir, cfg.NodeID)
 	})
+	c.Enrol()
 	await := func(what string, ok func() bool) {
 		require.Eventually(t, ok, testwait.Patience, 10*time.Millisecond, what)
 	}

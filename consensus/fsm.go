@@ -200,6 +200,9 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	if err := f.machine.Restore(r); err != nil {
 		return err
 	}
+	if state.IsBelowFloor(f.machine.Level()) {
+		f.stop(state.ErrBelowFloor)
+	}
 	f.notifyWaiters(false)
 	return nil
 }

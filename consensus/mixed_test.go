@@ -2,6 +2,8 @@ package consensus_test
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -67,19 +69,17 @@ func install(t *testing.T, c *consensus.Cluster, agent string) {
 	}
 }
 
-// A rolling upgrade: while one node runs the older version, the log contains
-// nothing that this version does not know. After the last upgrade the cluster
-// starts to use the new entries automatically, and a downgrade is no longer
-// possible.
+// A rolling upgrade: the level rises with the last node. From then on, a new node gets a snapshot instead of the
+// entries from before the upgrade, and a downgrade is no longer possible.
 func TestMixedVersions(t *testing.T) {
 	t.Parallel()
 	const agents = 96
 	var version sync.Map // node to level
 	for i := range 3 {
-		version.Store(fmt.Sprintf("n%d", i), 1)
+		version.Store(fmt.Sprintf("n%d", i), state.Floor)
 	}
-	c := consensustest.NewCluster(t, 3, consensustest.Steady, func(cfg *consensus.Config) {
-		level, _ := version.Load(cfg.NodeID)
+	c := consensustest.NewCluster(t, 3, consensustest.Steady, consensustest.Signing, func(cfg *consensus.Config) {
+		level, _ := version.LoadOrStore(cfg.NodeID, state.Level)
 		cfg.Level = level.(int)
 	})
 	restart := func(i, level int) {
@@ -100,9 +100,7 @@ func TestMixedVersions(t *testing.T) {
 			return c.Node(i).State().LevelOfNode(fmt.Sprintf("n%d", i)) == level
 		}, testwait.Patience, 10*time.Millisecond, "node %d does not announce level %d", i, level)
 	}
-	for i := range 3 {
-		announced(i, 1)
-	}
+	c.Enrol()
 	fleet(t, c.Node(0), agents)
 	entries := func(from, to int) uint64 {
 		before := c.Node(c.Leader()).Status().LastIndex
@@ -114,18 +112,25 @@ func TestMixedVersions(t *testing.T) {
 		return c.Node(c.Leader()).Status().LastIndex - before
 	}
 	for i := range 2 {
-		restart(i, state.LevelUnproven)
-		announced(i, state.LevelUnproven)
+		restart(i, state.Level)
+		announced(i, state.Level)
 	}
 	const half = agents / 2
-	require.GreaterOrEqual(t, entries(0, half), uint64(3*half), "one entry each, since n2 knows no other")
-	restart(2, state.LevelUnproven)
+	entries(0, half)
+	require.Equal(t, state.Floor, c.Node(0).State().Level())
+	restart(2, state.Level)
 	for i := range 3 {
-		require.Eventually(t, func() bool { return c.Node(i).State().Level() == state.LevelUnproven }, testwait.Patience, 10*time.Millisecond)
+		require.Eventually(t, func() bool { return c.Node(i).State().Level() == state.Level }, testwait.Patience, 10*time.Millisecond)
 	}
 	require.Less(t, entries(half, agents), uint64(3*half), "they share entries")
-	requireEqualStates(t, c, 0, 1, 2)
 
-	restart(2, 1)
-	require.ErrorContains(t, <-c.Node(2).Failed(), "level 1", "it would stop at the next batch; it stops before")
+	late := c.Add()
+	require.NoError(t, c.Node(c.Leader()).Join(t.Context(), consensustest.Name(late), consensustest.Name(late)))
+	requireEqualStates(t, c, 0, 1, 2, late)
+	snapshots, err := os.ReadDir(filepath.Join(c.Dir(late), "snapshots"))
+	require.NoError(t, err)
+	require.NotEmpty(t, snapshots)
+
+	restart(2, state.Floor)
+	require.ErrorContains(t, <-c.Node(2).Failed(), fmt.Sprint("level ", state.Floor))
 }

@@ -155,6 +155,7 @@ func TestCrashedNodeReplaysItsLogAlone(t *testing.T) {
 	roots := func(change func(*storage)) int64 {
 		s, err := openStorage(Config{Dir: dir, stateFS: vfs.NewMem()}.filled())
 		require.NoError(t, err)
+		require.NoError(t, s.catchUp())
 		change(s)
 		defer func() { require.NoError(t, s.close()) }()
 		return s.machine.TrustVersions()[state.RoleRoot]

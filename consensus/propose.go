@@ -47,10 +47,7 @@ func (c *Cluster) Propose(ctx context.Context, typ state.EntryType, body any) (s
 	defer cancel()
 	result, err := once(ctx)
 	if errors.Is(err, errNotSent) {
-		result, err = c.retryProposal(ctx, once)
-		if api.CodeOf(err) == api.CodeUnavailable && state.LevelOfBody(body) > c.State().Level() {
-			return result, tooNew()
-		}
+		return c.retryProposal(ctx, once)
 	}
 	return result, err
 }
@@ -73,9 +70,12 @@ func (c *Cluster) retryProposal(ctx context.Context, once func(context.Context) 
 }
 
 // proposal encodes a change and returns a function that tries once to commit it.
-// Small records go in batches if every node knows batches.
+// Small records go in batches.
 func (c *Cluster) proposal(typ state.EntryType, body any) (once func(context.Context) (state.Result, error), err error) {
-	if state.IsBatchable(typ) && c.Knows(state.TypeBatch) {
+	if c.State().IsTooNewChange(body) {
+		return nil, tooNew()
+	}
+	if state.IsBatchable(typ) {
 		record, err := state.EncodeRecord(typ, body)
 		if err == nil {
 			return func(ctx context.Context) (state.Result, error) { return c.proposeBatched(ctx, record) }, nil
@@ -90,9 +90,6 @@ func (c *Cluster) proposal(typ state.EntryType, body any) (once func(context.Con
 	}
 	return func(ctx context.Context) (state.Result, error) { return c.proposeOnce(ctx, entry) }, nil
 }
-
-// Knows reports whether every node of the cluster can apply this type of entry.
-func (c *Cluster) Knows(typ state.EntryType) bool { return state.LevelOf(typ) <= c.State().Level() }
 
 // proposeOnce proposes an entry here or through the leader. errNotSent means that
 // nothing happened.
@@ -120,7 +117,7 @@ func (c *Cluster) proposeOnce(ctx context.Context, entry []byte) (state.Result, 
 // commit appends an entry to the leader's log and waits until the state machine has
 // applied it. It calls answered at that moment, before the caller can continue.
 func (c *Cluster) commit(ctx context.Context, entry []byte, answered func()) (state.Result, error) {
-	if state.LevelOfEntry(entry) > c.State().Level() {
+	if c.State().IsTooNew(entry) {
 		return state.Result{}, errNotSent // a node with an older version would stop at it
 	}
 	state.StampEntry(entry, c.cfg.Now())

@@ -7,7 +7,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"redflag/consensus/state"
 	"redflag/internal/base/backoff"
 	"redflag/internal/base/telemetry"
 )
@@ -32,7 +31,7 @@ func (c *Cluster) isOpen() bool {
 
 // isQuiet reports whether a node must not vote, and has no vote in Raft's newest configuration either.
 func (c *Cluster) isQuiet(id string) bool {
-	if !c.isOpen() || c.State().Level() < state.LevelQuiet {
+	if !c.isOpen() {
 		return false
 	}
 	if !slices.ContainsFunc(c.raft.GetConfiguration().Configuration().Servers, func(s raft.Server) bool {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"redflag/consensus/migrate"
 	"redflag/consensus/state"
 )
 
@@ -18,52 +19,54 @@ import (
 // only the lost nodes had are lost, and entries that were never acknowledged may
 // take effect. It revokes the keys of the other nodes: with their old data they would be
 // the majority of a second cluster. If it does not finish, the directory must not be used.
-func Recover(cfg Config) (err error) {
-	return offline(cfg, func(cfg Config, s *storage, alone raft.Configuration) error {
-		failed := make(chan error, 1)
-		f := &releasing{fsm: newFSM(s.machine, func(err error) { failed <- err })}
-		defer f.release()
-		_, transport := raft.NewInmemTransport(raft.ServerAddress(cfg.Addr))
-		defer func() { _ = transport.Close() }()
-		if err := raft.RecoverCluster(cfg.raft(nil), f, s.log, s.log, s.snapshots, transport, alone); err != nil {
+//
+// Recover migrates data from below state.Floor, and then returns a report. Otherwise the report is nil.
+func Recover(cfg Config) (report *migrate.Report, err error) {
+	stored, err := Inspect(cfg.Dir)
+	if err != nil {
+		return nil, err
+	}
+	err = offline(cfg, func(cfg Config, s *storage, alone raft.Configuration) error {
+		term, err := s.log.GetUint64([]byte(keyTerm))
+		if err != nil {
+			return fmt.Errorf("read term: %w", err)
+		}
+		if term == 0 {
+			return errors.New("there is nothing to recover: the node has never been part of a cluster")
+		}
+		if report, err = s.emptyLog(stored.IsOld(), cfg.Now()); err != nil {
 			return err
 		}
-		if err := f.failure(); err != nil {
-			return err
-		}
-		f.release()
 		var changes []Change
 		for _, n := range s.machine.Nodes() {
 			if n.ID != cfg.NodeID {
 				changes = append(changes, Change{state.TypeRemoveNode, state.RemoveNode{ID: n.ID, KeyOnly: true}})
 			}
 		}
-		term, err := s.log.GetUint64([]byte(keyTerm))
-		if err != nil {
-			return fmt.Errorf("read term: %w", err)
-		}
 		return beginEpoch(cfg, s, alone, term, changes)
 	})
+	return report, err
 }
 
-// releasing is an fsm that releases its snapshot, which RecoverCluster does not do.
-type releasing struct {
-	*fsm
-	taken raft.FSMSnapshot
-}
-
-// Snapshot implements raft.FSM.
-func (r *releasing) Snapshot() (s raft.FSMSnapshot, err error) {
-	s, err = r.fsm.Snapshot()
-	r.taken = s
-	return s, err
-}
-
-func (r *releasing) release() {
-	if r.taken != nil {
-		r.taken.Release()
-		r.taken = nil
+// emptyLog applies the whole log to the state, and deletes it. If the data is old, it is migrated on the way.
+func (s *storage) emptyLog(old bool, now time.Time) (report *migrate.Report, err error) {
+	next, err := s.restoreNewest()
+	if err != nil {
+		return nil, err
 	}
+	first, last, err := logRange(s.log)
+	if err != nil {
+		return nil, err
+	}
+	if old {
+		report, err = migrate.Run(s.machine, now, s.entries(next, last))
+	} else {
+		err = s.apply(next, last)
+	}
+	if err != nil || last == 0 {
+		return report, err
+	}
+	return report, s.log.DeleteRange(first, last)
 }
 
 // Change is a change to the state: a type of entry and its body.
@@ -73,8 +76,8 @@ type Change struct {
 }
 
 // Restore creates the data of a new node from a snapshot stream, with the node as
-// the only voter of a new cluster. It applies changes to the restored state first,
-// and fails if one is refused.
+// the only voter of a new cluster. It first migrates a snapshot from below state.Floor.
+// Then it applies changes to the restored state, and fails if one is refused.
 func Restore(cfg Config, stream io.Reader, changes ...Change) error {
 	for _, name := range []string{"state", "log", "snapshots"} {
 		if _, err := os.Stat(filepath.Join(cfg.Dir, name)); err == nil {
@@ -83,6 +86,9 @@ func Restore(cfg Config, stream io.Reader, changes ...Change) error {
 	}
 	return offline(cfg, func(cfg Config, s *storage, alone raft.Configuration) error {
 		if err := s.machine.Restore(stream); err != nil {
+			return err
+		}
+		if err := migrate.Snapshot(s.machine, cfg.Now()); err != nil {
 			return err
 		}
 		return beginEpoch(cfg, s, alone, 1, changes)

@@ -34,7 +34,9 @@ func TestRecoverFromLostMajority(t *testing.T) {
 			require.Eventually(t, func() bool { return !c.IsLeader() }, testwait.Patience, 5*time.Millisecond)
 			crash(t, c)
 
-			require.NoError(t, Recover(Config{NodeID: "n0", Addr: "n0", Dir: dir}))
+			report, err := Recover(Config{NodeID: "n0", Addr: "n0", Dir: dir})
+			require.NoError(t, err)
+			require.Nil(t, report, "nothing needs a migration")
 			c = openAlone(t, dir, vfs.Default)
 			requireRoots(t, c, 40) // each once: applying one again would conflict
 			writeRoots(t, c, 41, 41)
@@ -42,7 +44,8 @@ func TestRecoverFromLostMajority(t *testing.T) {
 			crash(t, c)
 		})
 	}
-	require.Error(t, Recover(Config{NodeID: "n0", Addr: "n0", Dir: t.TempDir()}), "there is nothing to recover")
+	_, err := Recover(Config{NodeID: "n0", Addr: "n0", Dir: t.TempDir()})
+	require.ErrorContains(t, err, "nothing to recover")
 }
 
 // A restored snapshot is a cluster again, with indexes beyond all that were ever

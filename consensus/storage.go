@@ -32,11 +32,13 @@ type logStore interface {
 // storage is all that a node stores on disk for consensus.
 type storage struct {
 	log       logStore
+	served    servedLog
 	snapshots raft.SnapshotStore
 	machine   *state.Machine
 	committed committedMark
 }
 
+// openStorage opens the files of a node. The state may be behind them until catchUp.
 func openStorage(cfg Config) (_ *storage, err error) {
 	s := &storage{}
 	defer func() {
@@ -66,11 +68,21 @@ func openStorage(cfg Config) (_ *storage, err error) {
 	if err := syncDirs(cfg.Dir, filepath.Dir(cfg.Dir)); err != nil {
 		return nil, err
 	}
-	return s, s.catchUp()
+	return s, nil
 }
 
 func openLog(dir string, segmentBytes int, logger hclog.Logger) (*raftwal.WAL, error) {
 	return raftwal.Open(dir, raftwal.WithSegmentSize(segmentBytes), raftwal.WithSegmentFiler(newSegmentFiler(dir)), raftwal.WithLogger(logger))
+}
+
+// logRange returns the indexes of the first and the last entry of a log. Both are 0 if the log is empty.
+func logRange(log raft.LogStore) (first, last uint64, err error) {
+	first, errFirst := log.FirstIndex()
+	last, errLast := log.LastIndex()
+	if err := errors.Join(errFirst, errLast); err != nil {
+		return 0, 0, fmt.Errorf("read log: %w", err)
+	}
+	return first, last, nil
 }
 
 // syncDirs syncs directories, so that files just created in them survive a loss of
@@ -90,17 +102,27 @@ func syncDirs(dirs ...string) error {
 
 // catchUp brings the state to where it was when the node stopped.
 func (s *storage) catchUp() error {
-	list, err := s.snapshots.List()
+	next, err := s.restoreNewest()
 	if err != nil {
-		return fmt.Errorf("list snapshots: %w", err)
-	}
-	if len(list) == 0 {
-		return s.replay(0)
-	}
-	if err := s.restore(list[0]); err != nil {
 		return err
 	}
-	return s.replay(list[0].Index)
+	if state.IsBelowFloor(s.machine.Level()) {
+		return state.ErrBelowFloor
+	}
+	return s.replay(next)
+}
+
+// restoreNewest makes sure that the state includes the newest snapshot. It returns the index with which the log continues.
+func (s *storage) restoreNewest() (next uint64, err error) {
+	list, err := s.snapshots.List()
+	if err != nil {
+		return 0, fmt.Errorf("list snapshots: %w", err)
+	}
+	if len(list) == 0 {
+		return s.machine.Applied() + 1, nil
+	}
+	err = s.restore(list[0])
+	return max(s.machine.Applied(), list[0].Index) + 1, err
 }
 
 // restore restores the newest snapshot if the state is older: the log entries

@@ -76,7 +76,7 @@ func (c *Cluster) needsTick(last tick, known *calm) bool {
 		idle = loneTick
 	}
 	jumped := (now.Sub(last.clock) - age).Abs() > tickInterval
-	if age > idle-tickInterval/2 || jumped || st.Level() < state.LevelQuiet {
+	if age > idle-tickInterval/2 || jumped {
 		return true
 	}
 	if index == known.index && now.Before(known.until) {

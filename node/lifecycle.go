@@ -15,6 +15,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus"
+	"redflag/consensus/migrate"
 	"redflag/consensus/state"
 	"redflag/internal/base/telemetry"
 	"redflag/internal/deltas/archives"
@@ -163,7 +164,7 @@ func (n *Node) openCluster(ctx context.Context, b *identity.Bootstrap) (*consens
 		},
 	})
 	if err != nil {
-		return nil, fmt.Errorf("open cluster state: %w", err)
+		return nil, fmt.Errorf("open cluster state: %w", migrate.Explain(err))
 	}
 	n.cluster.Store(cluster)
 	n.replica = &replica.Replica{Self: n.self, Cluster: cluster, Export: n.export}
@@ -367,7 +368,7 @@ func (n *Node) runParts(ctx context.Context, apiLn net.Listener) error {
 		case <-ctx.Done():
 			return nil
 		case err := <-n.replica.Cluster.Failed():
-			return fmt.Errorf("the replicated state is broken: %w", err)
+			return fmt.Errorf("the replicated state is broken: %w", migrate.Explain(err))
 		}
 	})
 	err := g.Wait()

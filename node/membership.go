@@ -8,11 +8,13 @@ import (
 	"slices"
 
 	"redflag/api"
+	"redflag/internal/base/durable"
 	"redflag/internal/base/telemetry"
 	"redflag/internal/net/meter"
 	"redflag/internal/net/sockets"
 	"redflag/node/identity"
 	"redflag/node/replica"
+	"redflag/node/snapshots"
 	"redflag/trust/pki"
 )
 
@@ -38,6 +40,19 @@ func (n *Node) checkMembership(ctx context.Context) error {
 		n.log.Warn("the node stays in its cluster, although its configuration may name another", telemetry.KeyError, doubt.Message, "next", doubt.Hint)
 	}
 	return nil
+}
+
+// migrateState migrates a replicated state from before the last release, or returns an error that says what the
+// operator must do. It must run before anything else writes to the data directory.
+func (n *Node) migrateState() error {
+	if err := durable.CheckFormat(n.cfg.DataDir, "data directory", replica.DataFormat); err != nil {
+		return err
+	}
+	creds, err := pki.LoadCredentials(n.cfg.path("identity"))
+	if err != nil {
+		return nil //nolint:nilerr // a node without an identity has no state that it may use
+	}
+	return snapshots.Migrate(n.cfg.DataDir, creds.Identity().ID, n.log)
 }
 
 // checkFirstStart returns an error if a node that is not enrolled can neither join a cluster nor create one.

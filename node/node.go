@@ -163,6 +163,9 @@ func (n *Node) open(ctx context.Context, use func(meshLn, apiLn net.Listener) er
 	}
 	defer lock.Unlock() //nolint:errcheck // the process ends and the lock with it
 
+	if err := n.migrateState(); err != nil {
+		return err
+	}
 	if err := durable.UseFormat(n.cfg.DataDir, "data directory", replica.DataFormat); err != nil {
 		return err
 	}

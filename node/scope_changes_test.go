@@ -109,8 +109,8 @@ func TestEveryChangeRespectsScopes(t *testing.T) {
 				}
 				closed := slices.Contains(closedRoutes, route.Pattern)
 				require.NotEqual(t, closed, openToScopes(route.Pattern), "decide what a scope may do with %s", route.Pattern)
-				_, from, _ := state.RequestRule(route.Pattern)
-				require.Equal(t, closed, from == 0, route.Pattern)
+				_, scoped, _ := state.RequestRule(route.Pattern)
+				require.Equal(t, closed, !scoped, route.Pattern)
 				if closed {
 					assert.Regexp(t, "^403 ", answerTo(t, sam, method, routeWildcard.ReplaceAllString(path, "x"), ""), route.Pattern)
 				}

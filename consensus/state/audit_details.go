@@ -22,13 +22,9 @@ func (t *tx) signInDetail(a *admission) string {
 	}
 	fields := []string{
 		jsonField("role", string(a.session.Role)), jsonField("sub", a.session.Subject), jsonField("name", truncate(a.claimedName, maxID)),
+		jsonField("scope", truncateWithEllipsis(scope, maxAuditedScope)),
 	}
-	if t.hasLevel(levelPeople) {
-		fields = append(fields, jsonField("scope", truncateWithEllipsis(scope, maxAuditedScope)))
-		fields = append(fields, a.auditedClaims()...)
-	} else {
-		fields = append(fields, jsonField("scope", scope))
-	}
+	fields = append(fields, a.auditedClaims()...)
 	return truncate("{"+strings.Join(fields, ",")+"}", maxDetail)
 }
 
@@ -54,11 +50,11 @@ func (a *admission) auditedClaims() (fields []string) {
 // rolloutAuditFields returns extra JSON fields for the audit record of a new rollout: its reason, and its creator's
 // scope. The caller puts these fields before the request body, so that they survive when the record is truncated.
 func (t *tx) rolloutAuditFields(e *CreateRollout) (fields []string) {
-	if e.Reason != "" && t.hasLevel(LevelAccess) {
+	if e.Reason != "" {
 		fields = append(fields, jsonField("reason", e.Reason))
 	}
 	repeats := e.RollbackOf != "" || e.RetryOf != "" // rollbacks and retries have no selector for the scope to narrow
-	if t.by.Scope != nil && !repeats && t.hasLevel(levelPeople) {
+	if t.by.Scope != nil && !repeats {
 		fields = append(fields, jsonField("within", truncateWithEllipsis(t.by.Scope.String(), maxAuditedScope)))
 	}
 	return fields

@@ -58,10 +58,6 @@ func (t *tx) appendAuditRecord(r api.AuditRecord) *api.Error {
 	r.Prev = last.Hash
 	r.Hash = r.Digest()
 	t.put(keyAuditHead, r)
-	if !t.hasLevel(LevelAccess) {
-		t.putAuditByCount(r)
-		return nil
-	}
 	span := t.loadAuditSpan(r.Seq)
 	b, err := marshal(r)
 	t.fail(err)

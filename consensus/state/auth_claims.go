@@ -86,11 +86,10 @@ func (t *tx) checkUnsignedEntry(e body) *api.Error {
 	return errNeedsOperator(typ)
 }
 
-// requiresSignatures reports whether changes need an operator's signature. Signatures become required once all nodes
-// support them and every operator who can make changes has a key. The function then stores that fact, so that the
-// requirement never ends.
+// requiresSignatures reports whether changes need an operator's signature. Signatures become required once every
+// operator who can make changes has a key. The function then stores that fact, so that the requirement never ends.
 func (t *tx) requiresSignatures() bool {
-	if t.machine.index.identity == nil || !t.hasLevel(levelSigned) {
+	if t.machine.index.identity == nil {
 		return false
 	}
 	var only bool
@@ -107,9 +106,9 @@ func (t *tx) requiresSignatures() bool {
 }
 
 // RequiresSignatures reports whether changes need an operator's signature at the time now. If not, lacking lists the
-// operators who must get a key first. lacking is empty while some nodes do not support signatures.
+// operators who must get a key first.
 func (m *Machine) RequiresSignatures(now time.Time) (only bool, lacking []string) {
-	if _, founded := m.Cluster(); !founded || m.Level() < levelSigned {
+	if _, founded := m.Cluster(); !founded {
 		return false, nil
 	}
 	if m.read(keySignedOnly, &only) {
@@ -179,11 +178,8 @@ func (t *tx) isNextCAStage(e ChangeCA) bool {
 // targetsOnePoolAgent reports whether a rollout is for exactly one agent, and that agent belongs to the worker pool.
 func (t *tx) targetsOnePoolAgent(e CreateRollout) bool {
 	terms := strings.Fields(t.machine.index.clusterSettings().Get(api.SettingPoolMembers))
-	if !t.hasLevel(levelAlternatives) {
-		terms = keepLastLabelValues(terms)
-	}
 	members, err := api.ParseSelector(terms...)
-	if err != nil || (members.HasAlternatives() && !t.hasLevel(levelAlternatives)) || len(e.Selector.Agents) != 1 || !sameSelector(e.Selector, api.Selector{Agents: e.Selector.Agents}) {
+	if err != nil || len(e.Selector.Agents) != 1 || !sameSelector(e.Selector, api.Selector{Agents: e.Selector.Agents}) {
 		return false
 	}
 	one := t.machine.index.selectAgents(e.Selector)
@@ -197,7 +193,12 @@ func (t *tx) isNextPoolTaskAttempt(e CreateRollout) bool {
 	var last rolloutRow
 	return ok && try > 1 && e.CreatedBy == "" && t.get(idKey(keyRollout, api.PoolRollout(task, try-1)), &last) && t.targetsOnePoolAgent(e) &&
 		e.Kind == last.Kind && e.Artifact == last.Artifact && e.Version == last.Version && e.RollbackOf == "" && e.RetryOf == "" &&
-		(e.Reason == "" || !t.hasLevel(LevelAccess)) && matchesRequestedPlan(api.Plan{}, e.plan())
+		e.Reason == "" && hasOnlyDefaults(e.plan())
+}
+
+// hasOnlyDefaults reports whether a plan sets nothing but the fields for which a node may choose defaults.
+func hasOnlyDefaults(plan api.Plan) bool {
+	return equalEncoded(plan, api.Plan{Retries: plan.Retries, Timeout: plan.Timeout, Expiry: plan.Expiry})
 }
 
 // isPoolTaskReassigned reports whether a rollout is an attempt at a task of the worker pool, and a later attempt
@@ -226,7 +227,7 @@ func (t *tx) allCommandsInState(rollout string, agents []byte, want func(api.Sta
 		t.fail(err)
 		return false
 	}
-	found, err := row.membersIn(it, members, t.levels().Level, want)
+	found, err := row.membersIn(it, members, want)
 	if err := errors.Join(err, it.Close()); err != nil {
 		t.fail(err)
 		return false

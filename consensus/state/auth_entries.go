@@ -65,8 +65,8 @@ func NewPoolTask(req api.PoolTaskRequest, attempt int, agent api.Selector) Creat
 
 // NewPublication returns the entry that publishes an artifact version, without the metadata that nodes sign. by is
 // the operator, and node is the node that received the upload.
-func NewPublication(req api.PublishRequest, by, node string, at time.Time, level int) (PublishArtifact, error) {
-	artifact, targets, err := SignedArtifact(req.Targets, req.Name, req.Version, level)
+func NewPublication(req api.PublishRequest, by, node string, at time.Time) (PublishArtifact, error) {
+	artifact, targets, err := SignedArtifact(req.Targets, req.Name, req.Version)
 	artifact.PublishedBy = by
 	artifact.OriginNode = node
 	artifact.PublishedAt = at

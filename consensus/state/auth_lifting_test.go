@@ -41,6 +41,5 @@ func TestOnlyAnAdminLiftsTheWindows(t *testing.T) {
 	retry.CreatedBy = "olga"
 	require.ErrorContains(t, g.proposes(g.request(olga, "POST", "/v1/commands/now:a1/retry", ask), retry), "needs the role admin")
 
-	require.Equal(t, 13, LevelOfBody(CreateRollout{Plan: &now}))
 	require.False(t, planForLateAgents(now).IgnoreWindows, "machines that come later keep their windows")
 }

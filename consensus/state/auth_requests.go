@@ -24,51 +24,51 @@ var requests = []request{
 	operatorRoute("POST /v1/rollouts", deriveEntry(func(r requested[api.CreateRolloutRequest], got CreateRollout) (CreateRollout, bool) {
 		want, err := NewRollout(r.body, r.by.Scope)
 		return r.withNodeDefaults(want, got), err == nil
-	})).allowScopedFrom(1).withScopeRule(scopeRuleByBody(scopeChecker.checkRollout)),
+	})).withScopeRule(scopeRuleByBody(scopeChecker.checkRollout)),
 	operatorRoute("POST /v1/rollouts/{id}/cancel", deriveEntry(func(r requested[none], _ CancelRollout) (CancelRollout, bool) {
 		var of rolloutRow
 		if !r.tx.get(idKey(keyRollout, r.id), &of) {
 			return CancelRollout{r.id}, true // allow the entry, so that apply can report that the rollout does not exist
 		}
 		selector, err := of.Selector.Within(r.by.Scope)
-		return CancelRollout{r.id}, (err == nil && sameSelector(selector, of.Selector)) || (r.tx.hasLevel(LevelAccess) && r.mayControl(r.id))
-	})).allowScopedFrom(1),
+		return CancelRollout{r.id}, (err == nil && sameSelector(selector, of.Selector)) || r.mayControl(r.id)
+	})).allowScoped(),
 	operatorRoute("POST /v1/rollouts/{id}/pause", deriveEntry(func(r requested[api.ChangeRolloutRequest], _ ChangeRollout) (ChangeRollout, bool) {
 		return ChangeRollout{ID: r.id, Action: api.RolloutPause, Reason: r.body.Reason}, r.mayControl(r.id)
-	})).allowScopedFrom(LevelAccess),
+	})).allowScoped(),
 	operatorRoute("POST /v1/rollouts/{id}/resume", deriveEntry(func(r requested[api.ChangeRolloutRequest], _ ChangeRollout) (ChangeRollout, bool) {
 		return ChangeRollout{ID: r.id, Action: api.RolloutResume, Reason: r.body.Reason}, r.mayControl(r.id)
-	})).allowScopedFrom(LevelAccess),
+	})).allowScoped(),
 	operatorRoute("POST /v1/rollouts/{id}/rollback", deriveEntry(func(r requested[none], _ CancelRollout) (CancelRollout, bool) {
 		return CancelRollout{r.tx.rolloutToUndo(r.id)}, r.mayControl(r.id)
 	}), deriveEntry(func(r requested[api.RollbackRequest], got CreateRollout) (CreateRollout, bool) {
 		of, ok := r.tx.originalRollout(r.tx.rolloutToUndo(r.id))
 		// The proposing node chooses the members, because that node knows which agents have the version.
 		return r.withNodeDefaults(NewRollback(r.body, of, got.Members), got), ok && r.mayControl(r.id) && r.areAgentsInScope(got.Members)
-	})).allowScopedFrom(LevelAccess),
+	})).allowScoped(),
 	operatorRoute("POST /v1/rollouts/{id}/retry", deriveEntry(func(r requested[api.RetryRequest], got CreateRollout) (CreateRollout, bool) {
 		of, ok := r.tx.originalRollout(r.id)
 		return r.withNodeDefaults(NewRetry(r.body, of, got.Members), got), ok && r.tx.allCommandsInState(r.id, got.Members, api.State.Failed) && r.mayControl(r.id) && r.areAgentsInScope(got.Members)
-	})).allowScopedFrom(LevelAccess).withScopeRule(scopeRuleByID(scopeChecker.checkRetry)),
-	operatorRoute("DELETE /v1/desired/{id}", deriveEntry(func(r requested[none], _ Unassign) (Unassign, bool) { return Unassign{r.id}, r.mayControl(r.id) })).allowScopedFrom(LevelAccess),
+	})).withScopeRule(scopeRuleByID(scopeChecker.checkRetry)),
+	operatorRoute("DELETE /v1/desired/{id}", deriveEntry(func(r requested[none], _ Unassign) (Unassign, bool) { return Unassign{r.id}, r.mayControl(r.id) })).allowScoped(),
 	operatorRoute("POST /v1/commands/{id}/cancel", deriveEntry(func(r requested[none], _ CancelCommand) (CancelCommand, bool) {
 		return CancelCommand{r.id}, r.mayControl(r.id)
-	})).allowScopedFrom(LevelAccess),
+	})).allowScoped(),
 	operatorRoute("POST /v1/commands/{id}/retry", deriveEntry(func(r requested[api.RetryRequest], got CreateRollout) (CreateRollout, bool) {
 		id, _, _ := api.SplitCommandID(r.id)
 		of, ok := r.tx.originalRollout(id)
 		if !ok {
 			// Allow the entry, so that apply can report that the command does not exist.
-			return got, r.by.Scope == nil && (got.RetryOf == r.id || !r.tx.hasLevel(LevelAccess))
+			return got, r.by.Scope == nil && got.RetryOf == r.id
 		}
 		// The command's rollout must be in scope too, because the retry counts for that rollout and skips its waves.
 		return r.withNodeDefaults(NewCommandRetry(r.body, of, r.id), got), r.mayControl(r.id) && r.mayControl(id)
-	})).allowScopedFrom(LevelAccess).withScopeRule(scopeRuleByID(scopeChecker.checkRetry)),
+	})).withScopeRule(scopeRuleByID(scopeChecker.checkRetry)),
 	operatorRoute("POST /v1/pool/tasks", deriveEntry(func(r requested[api.PoolTaskRequest], got CreateRollout) (CreateRollout, bool) {
 		return r.withNodeDefaults(NewPoolTask(r.body, 1, got.Selector), got), r.tx.targetsOnePoolAgent(got)
 	})),
-	operatorRoute("POST /v1/events/{id}/acknowledge", deriveHandleEvent(false)).allowScopedFrom(levelScopes),
-	operatorRoute("POST /v1/events/{id}/resolve", deriveHandleEvent(true)).allowScopedFrom(levelScopes),
+	operatorRoute("POST /v1/events/{id}/acknowledge", deriveHandleEvent(false)).allowScoped(),
+	operatorRoute("POST /v1/events/{id}/resolve", deriveHandleEvent(true)).allowScoped(),
 	operatorRoute("POST /v1/acceptances", deriveEntry(func(r requested[api.AcceptRequest], _ Accept) (Accept, bool) {
 		want, err := NewException(r.body, r.by)
 		return want, err == nil
@@ -92,31 +92,31 @@ var requests = []request{
 	operatorRoute("DELETE /v1/policies/{name}", deriveEntry(func(r requested[none], _ RemovePolicy) (RemovePolicy, bool) {
 		return RemovePolicy{Name: r.id, By: r.by.ID, File: r.query.Get("path")}, true
 	})),
-	operatorRoute("PUT /v1/uploads/{sha256}").allowScopedFrom(levelJobs),
+	operatorRoute("PUT /v1/uploads/{sha256}").allowScoped(),
 	operatorRoute("POST /v1/mirror/fetch"),
 	operatorRoute("POST /v1/mirror/contents"),
 	operatorRoute("POST /v1/mirror/check"),
-	operatorRoute("POST /v1/patchsets/draft").allowScopedFrom(levelScopes),
-	operatorRoute("PUT /v1/patchsets/proposal").allowScopedFrom(levelScopes),
+	operatorRoute("POST /v1/patchsets/draft").allowScoped(),
+	operatorRoute("PUT /v1/patchsets/proposal").allowScoped(),
 	operatorRoute("POST /v1/deltas/forecast"),
 	operatorRoute("POST /v1/artifacts", deriveEntry(func(r requested[api.PublishRequest], got PublishArtifact) (PublishArtifact, bool) {
-		want, err := NewPublication(r.body, r.by.ID, r.node, got.Artifact.PublishedAt, r.tx.machine.Level())
+		want, err := NewPublication(r.body, r.by.ID, r.node, got.Artifact.PublishedAt)
 		if got.Artifact.PublishedBy == "" { // a node may omit the publisher, but cannot name someone else
 			want.Artifact.PublishedBy = ""
 		}
 		want.Snapshot = got.Snapshot
 		want.Timestamp = got.Timestamp
 		return want, err == nil && r.tx.isPublicationInScope(&r.body, r.by.Scope)
-	})).allowScopedFrom(levelJobs),
+	})).allowScoped(),
 	operatorRoute("PUT /v1/trust/roles/{role}", deriveEntry(func(r requested[api.RoleUpdate], got PutTrust) (PutTrust, bool) {
 		want := NewRoleUpdate(r.id, r.body)
 		want.Snapshot = got.Snapshot
 		want.Timestamp = got.Timestamp
-		return want, r.tx.hasLevel(LevelWithdrawals)
+		return want, true
 	})),
 
-	{pattern: "POST /v1/operators/self/upgrade", role: api.OperatorViewer, scopedFrom: 1},
-	viewerRoute("DELETE /v1/sign-in", deriveEntry(func(r requested[none], _ SignOut) (SignOut, bool) { return SignOut{r.by.ID}, true })).allowScopedFrom(LevelAccess),
+	{pattern: "POST /v1/operators/self/upgrade", role: api.OperatorViewer, scoped: true},
+	viewerRoute("DELETE /v1/sign-in", deriveEntry(func(r requested[none], _ SignOut) (SignOut, bool) { return SignOut{r.by.ID}, true })).allowScoped(),
 
 	adminRoute("DELETE /v1/nodes/{id}", deriveEntry(func(r requested[none], got RemoveNode) (RemoveNode, bool) {
 		since, _ := time.Parse(time.RFC3339, r.query.Get("since"))
@@ -169,9 +169,6 @@ var requests = []request{
 		// The proposing node computed this time from its own clock, which may be slightly off.
 		expires := got.Operator.ExpiresAt
 		latest := r.tx.now.Add(time.Duration(r.body.TTL) + requestLife)
-		if !r.tx.hasLevel(LevelAccess) { // older versions ignore this field of the request
-			r.body.ScopeOnly = got.Operator.ScopeOnly
-		}
 		return NewOperator(r.body, r.by.ID, expires), !expires.IsZero() && expires.Before(latest) && len(r.body.PublicKey) > 0
 	})),
 	adminRoute("POST /v1/operators/{id}/extend", deriveEntry(func(r requested[api.ExtendOperatorRequest], _ ExtendOperator) (ExtendOperator, bool) {
@@ -188,11 +185,11 @@ var requests = []request{
 type request struct {
 	pattern string // method and path, with one wildcard at most
 	role    api.OperatorRole
-	// scopedFrom is the level from which operators with a scope may use the route too; 0 means never. The route's scope
-	// rule or its entry checks then enforce the scope.
-	scopedFrom int
-	bound      scopeRule
-	entries    map[EntryType]check
+	// scoped means that operators with a scope may use the route too. The route's scope rule or its entry checks then
+	// enforce the scope.
+	scoped  bool
+	bound   scopeRule
+	entries map[EntryType]check
 }
 
 func operatorRoute(pattern string, entries ...allowed) request {
@@ -215,17 +212,16 @@ func viewerRoute(pattern string, entries ...allowed) request {
 	return r
 }
 
-// allowScopedFrom returns a copy of the route that also admits operators with a scope (a limit to some machines),
-// once the cluster has reached the given log level.
-func (r request) allowScopedFrom(level int) request {
-	r.scopedFrom = level
+// allowScoped returns a copy of the route that also admits operators with a scope (a limit to some machines).
+func (r request) allowScoped() request {
+	r.scoped = true
 	return r
 }
 
 // withScopeRule returns a copy of the route that also admits operators with a scope (a limit to some machines), if
-// their request passes the rule b. The rule applies once the cluster's log level has reached levelScopes.
+// their request passes the rule b.
 func (r request) withScopeRule(b scopeRule) request {
-	r.scopedFrom = cmp.Or(r.scopedFrom, levelScopes)
+	r.scoped = true
 	r.bound = b
 	return r
 }
@@ -256,15 +252,6 @@ type allowed struct {
 // equal the rebuilt one. build receives the proposed entry as got. From got it may copy only the fields that a node
 // is allowed to choose.
 func deriveEntry[B any, E body](build func(r requested[B], got E) (E, bool)) allowed {
-	return allowEntry(func(r requested[B], got E) bool {
-		want, ok := build(r, got)
-		return ok && equalEncoded(want, got)
-	})
-}
-
-// allowEntry returns a check for entries of type E. The check decodes the signed request, and calls follows to decide
-// whether the entry is what the operator has requested.
-func allowEntry[B any, E body](follows func(r requested[B], e E) bool) allowed {
 	var typ E
 	return allowed{typ.entryType(), func(t *tx, by api.Operator, signed *Signed, id string, e body) bool {
 		r := requested[B]{tx: t, by: by, id: id, node: signed.Node}
@@ -276,8 +263,12 @@ func allowEntry[B any, E body](follows func(r requested[B], e E) bool) allowed {
 		if len(signed.Request.Body) > 0 && json.Unmarshal(signed.Request.Body, &r.body) != nil {
 			return false
 		}
-		entry, ok := e.(E)
-		return ok && follows(r, entry)
+		got, ok := e.(E)
+		if !ok {
+			return false
+		}
+		want, ok := build(r, got)
+		return ok && equalEncoded(want, got)
 	}}
 }
 
@@ -286,9 +277,6 @@ func allowEntry[B any, E body](follows func(r requested[B], e E) bool) allowed {
 func (t *tx) authorize(by api.Operator, signed *Signed, change body) *api.Error {
 	r := &signed.Request
 	rule, id, ok := findRequest(r.Method, r.Path)
-	if ok && !t.hasLevel(levelDerived) {
-		rule.entries = comparedRequests[rule.pattern]
-	}
 	switch check := rule.entries[change.entryType()]; {
 	case !ok || check == nil:
 		return api.Errorf(api.CodeDenied, "%.300s %.300s cannot cause an entry of type %d", r.Method, r.Path, change.entryType()).
@@ -298,7 +286,7 @@ func (t *tx) authorize(by api.Operator, signed *Signed, change body) *api.Error 
 	case ignoresWindows(change) && by.Role.Rank() < api.OperatorAdmin.Rank():
 		return api.Errorf(api.CodeDenied, "%s has the role %s, and a rollout that ignores %s needs the role %s", by.ID, by.Role, api.SettingWindows, api.OperatorAdmin).
 			WithHint("ask an admin, or create a rollout that waits for the windows")
-	case by.Scope != nil && (rule.scopedFrom == 0 || !t.hasLevel(rule.scopedFrom)):
+	case by.Scope != nil && !rule.scoped:
 		return api.Errorf(api.CodeDenied, "%s has a scope, and this is about all agents", by.ID)
 	case !check(t, by, signed, id, change):
 		return api.Errorf(api.CodeDenied, "the change is not what %s has requested with %.300s %.300s", by.ID, r.Method, r.Path).
@@ -314,14 +302,14 @@ func ignoresWindows(change body) bool {
 	return ok && rollout.plan().IgnoreWindows
 }
 
-// RequestRule returns the role that a route needs. scopedFrom is the log level from which operators with a scope may
-// use the route; 0 means never. ok is false if the route does not change the replicated state.
-func RequestRule(pattern string) (role api.OperatorRole, scopedFrom int, ok bool) {
+// RequestRule returns the role that a route needs. scoped means that operators with a scope may use the route too.
+// ok is false if the route does not change the replicated state.
+func RequestRule(pattern string) (role api.OperatorRole, scoped, ok bool) {
 	i := slices.IndexFunc(requests, func(r request) bool { return r.pattern == pattern })
 	if i < 0 {
-		return "", 0, false
+		return "", false, false
 	}
-	return requests[i].role, requests[i].scopedFrom, true
+	return requests[i].role, requests[i].scoped, true
 }
 
 // findRequest returns the route in the requests table that matches a method and a path. id is the value of the path's
@@ -364,11 +352,7 @@ func (r requested[B]) withNodeDefaults(want, got CreateRollout) CreateRollout {
 	if plan.Retries == nil {
 		plan.Retries = chosen.Retries
 	}
-	want.Renews = got.Renews && MayRenew(want) // nodes set Renews only once the log level has reached LevelStops
-	if !r.tx.hasLevel(LevelAccess) {           // older versions ignore this field of the request
-		want.Reason = got.Reason
-	}
-	plan.NoTurns = plan.NoTurns && r.tx.hasLevel(LevelStops)
+	want.Renews = got.Renews && MayRenew(want)
 	plan.Timeout = cmp.Or(plan.Timeout, chosen.Timeout)
 	plan.Expiry = cmp.Or(plan.Expiry, chosen.Expiry)
 	want.ID = cmp.Or(want.ID, got.ID)

@@ -124,11 +124,11 @@ func (x *index) isRolloutOutsideScope(get getter, id string, scope *api.Selector
 }
 
 // isControllable reports whether an operator with this scope may control a rollout, a command or an assignment (the
-// record of which version machines should have). Once the cluster's log level has reached levelScopes, the operator
-// may control the command of an agent in the scope even if the command's rollout is wider than the scope.
+// record of which version machines should have). The operator may control the command of an agent in the scope even
+// if the command's rollout is wider than the scope.
 func (m *Machine) isControllable(get getter, id string, scope *api.Selector) bool {
 	x := m.index
-	if scope == nil || m.Level() < levelScopes {
+	if scope == nil {
 		return x.isControllable(get, id, scope)
 	}
 	if rollout, agent, ok := api.SplitCommandID(id); ok {

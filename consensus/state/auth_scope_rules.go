@@ -53,7 +53,7 @@ func (m *Machine) CheckScope(scope *api.Selector, method, path string, body []by
 
 func (m *Machine) checkScope(get getter, scope *api.Selector, r *api.SignedRequest, now time.Time) *api.Error {
 	rule, id, _ := findRequest(r.Method, r.Path)
-	if scope == nil || rule.bound == nil || m.Level() < levelScopes {
+	if scope == nil || rule.bound == nil {
 		return nil
 	}
 	return rule.bound(scopeChecker{m.index, get, scope, now}, id, r.Body)

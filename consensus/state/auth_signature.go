@@ -69,7 +69,15 @@ func (Signed) entryType() EntryType { return TypeSigned }
 func (Signed) apply(*tx) []*api.Error { panic("a Signed is decoded before it is applied") }
 
 // level returns the log level that the cluster must have reached for the wrapped change.
-func (e signed) level() int { return LevelOfBody(e.change) }
+func (e signed) level() int { return levelOf(e.change) }
+
+// unsigned returns the change in a Signed entry, and any other entry as it is.
+func unsigned(b body) body {
+	if s, ok := b.(signed); ok {
+		return s.change
+	}
+	return b
+}
 
 func (e signed) apply(t *tx) []*api.Error {
 	op, err := t.verifyRequest(&e.Request)

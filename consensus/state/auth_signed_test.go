@@ -299,12 +299,8 @@ func TestPublicationFollowsFromTheSignedTargets(t *testing.T) {
 		"app/2.0.0~x":{"length":3,"hashes":{"sha256":%q},"custom":{"name":"app","version":"2.0.0","info_hash":"cd","piece_length":16,
 			"compact":{"length":2,"info_hash":"01"},
 			"coding":{"method":"delta","length":9,"sha256":%[1]q,"from":{"version":"1.0.0","length":8,"sha256":"x"}}}}}}}`, sum, patch)
-	earlier, _, err := SignedArtifact(file, "app", "2.0.0", levelCompactDeltas-1)
+	a, targets, err := SignedArtifact(file, "app", "2.0.0")
 	require.NoError(t, err)
-	require.Nil(t, earlier.Deltas[0].Compact, "a node of 1.0.0 derives the same entry")
-	a, targets, err := SignedArtifact(file, "app", "2.0.0", Level)
-	require.NoError(t, err)
-	require.Equal(t, levelCompactDeltas, LevelOfBody(PublishArtifact{Artifact: a}))
 	require.Equal(t, patch, a.Deltas[0].SHA256)
 	a.OriginNode = "n1"
 	publish := func(change func(*PublishArtifact)) error {

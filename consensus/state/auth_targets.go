@@ -25,9 +25,8 @@ type signedTarget struct {
 }
 
 // SignedArtifact reads an artifact version and its deltas from file, the targets metadata that an operator has
-// signed. It also returns the file with the file's version number. It does not verify the signatures. level is the
-// cluster's log level.
-func SignedArtifact(file []byte, name, version string, level int) (api.Artifact, Metadata, error) {
+// signed. It also returns the file with the file's version number. It does not verify the signatures.
+func SignedArtifact(file []byte, name, version string) (api.Artifact, Metadata, error) {
 	var all signedTargets
 	if err := json.Unmarshal(file, &all); err != nil {
 		return api.Artifact{}, Metadata{}, fmt.Errorf("decode targets: %w", err)
@@ -48,9 +47,6 @@ func SignedArtifact(file []byte, name, version string, level int) (api.Artifact,
 		c := d.Custom.Coding
 		if c == nil || c.Method != api.CodingDelta || c.From == nil || c.Length != length || c.SHA256 != sha256 {
 			continue
-		}
-		if level < levelCompactDeltas {
-			d.Custom.Compact = nil // nodes of earlier versions do not know this field
 		}
 		a.Deltas = append(a.Deltas, api.Delta{
 			FromVersion: c.From.Version, FromSHA256: c.From.SHA256, Length: d.Length, SHA256: d.Hashes["sha256"],

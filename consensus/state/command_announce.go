@@ -37,7 +37,7 @@ func (e AnnounceChange) announce(t *tx) *api.Error {
 	if err != nil {
 		return err
 	}
-	if s := c.state(); !t.hasLevel(LevelEvidence) || (s != api.StateLeased && s != api.StateRunning) {
+	if s := c.state(); s != api.StateLeased && s != api.StateRunning {
 		return api.Errorf(api.CodeConflict, "command %s is %s", e.CommandID, s)
 	}
 	a := c.active
@@ -59,13 +59,7 @@ func (e AnnounceChange) announce(t *tx) *api.Error {
 	case e.Phase == api.PhaseQueued || e.Phase == api.PhaseWaiting:
 		e.recordWait(a, &row)
 	case e.Asks:
-		why := t.machine.index.verdict(machine)
-		if !a.row.Stops {
-			// In rollouts from older versions (Stops is false), only the concurrency limit is checked here. The node
-			// checks the other reasons to wait.
-			why = t.machine.index.waitForTurn(machine)
-		}
-		if why.Code != "" {
+		if why := t.machine.index.verdict(machine); why.Code != "" {
 			return errMustWait(e.CommandID, why)
 		}
 		t.takeTurn(c, &row, e.Site)
@@ -85,11 +79,7 @@ func (c candidate) mustDropCommand(row *executionRow) bool {
 	if plan := &r.row.Plan; plan.DownloadEarly && !plan.FetchAhead && row.Waited && !r.row.ExpiredAt.IsZero() {
 		return true
 	}
-	halted := r.state == api.RolloutHalted
-	if r.row.closedAt().IsZero() {
-		return halted || c.displaced
-	}
-	return halted && (r.row.Stops || row.Waited)
+	return r.state == api.RolloutHalted || (c.displaced && r.row.closedAt().IsZero())
 }
 
 // recordBegin records that the agent has begun to change its machine, and in which phase it is.
@@ -118,9 +108,7 @@ func (e AnnounceChange) recordWait(a *activeRollout, row *executionRow) {
 	if !row.earlierTryMayHaveChanged() {
 		v.Began = false
 	}
-	if !row.earlierTryMayHaveChanged() || a.row.Stops {
-		row.Groups = nil
-	}
+	row.Groups = nil
 }
 
 // suspendTimeout moves the deadline of a waiting command to the end of its rollout. The agent then enforces the

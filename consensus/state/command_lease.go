@@ -20,14 +20,13 @@ type Lease struct {
 	CommandIDs []string      `cbor:"2,keyasint"`
 	NodeID     string        `cbor:"3,keyasint"` // the node that answers the agent's poll
 	Duration   time.Duration `cbor:"4,keyasint"` // up to 24 h
-	// Announces means that the agent sends an AnnounceChange before it changes its machine. It needs
-	// LevelEvidence.
+	// Announces means that the agent sends an AnnounceChange before it changes its machine.
 	Announces bool `cbor:"5,keyasint,omitempty"`
 	// Site is the agent's site, for rollouts with a concurrency limit. An agent that does not announce its changes takes
 	// its turn when it gets the lease.
 	Site string `cbor:"6,keyasint,omitempty"`
 	// Early lists the commands that are sent before their window, so that their timeouts do not run yet. It counts only in
-	// rollouts with api.Plan.DownloadEarly, and so needs no level of its own.
+	// rollouts with api.Plan.DownloadEarly.
 	Early []string `cbor:"7,keyasint,omitempty"`
 }
 
@@ -71,9 +70,7 @@ func (e Lease) lease(t *tx, commandID string) *api.Error {
 	}
 	row.State = api.StateLeased
 	row.Attempt++
-	if t.hasLevel(LevelEvidence) {
-		row.Evidence.Announces = e.Announces
-	}
+	row.Evidence.Announces = e.Announces
 	t.noteAgentSeen(&row)
 	row.LeasedBy = e.NodeID
 	row.LeasedAt = t.now

@@ -195,7 +195,7 @@ func (m *Machine) undeliveredCommandLocked(r *activeRollout, ordinal uint32, age
 }
 
 func (m *Machine) hasLostPlaceLocked(r *activeRollout, ordinal uint32) bool {
-	if !r.offline.Contains(ordinal) || m.Level() < LevelEvidence {
+	if !r.offline.Contains(ordinal) {
 		return false
 	}
 	var p progressRow

@@ -26,7 +26,7 @@ func (e ReplaceCommand) replace(t *tx) *api.Error {
 		return err
 	}
 	by := t.machine.index.byID[e.By]
-	if !t.hasLevel(LevelEvidence) || c.state().Terminal() || !isReplaceable(c.row) || by == nil || !t.machine.index.mayReplace(by, &c.rollout, c.ordinal) {
+	if c.state().Terminal() || !isReplaceable(c.row) || by == nil || !t.machine.index.mayReplace(by, &c.rollout, c.ordinal) {
 		return api.Errorf(api.CodeConflict, "rollout %.128q does not replace command %s", e.By, e.CommandID)
 	}
 	row := executionRow{}
@@ -46,13 +46,8 @@ func (e ReplaceCommand) replace(t *tx) *api.Error {
 // cancelReplacedCommand cancels a command that a newer version has replaced. It pauses the rollout if no machine is
 // left to test the rollout's version.
 func (t *tx) cancelReplacedCommand(c *command, row executionRow) {
-	vacant := t.cancelUnneeded(c, row)
-	switch {
-	case c.rollout.Stops:
-		t.pauseIfReplaced(c.active, row.ReplacedBy)
-	case vacant:
-		t.pauseEmptyWave(c.active, row.ReplacedBy)
-	}
+	t.cancelUnneeded(c, row)
+	t.pauseIfReplaced(c.active, row.ReplacedBy)
 }
 
 // pauseIfReplaced pauses a rollout if the newer version by has taken over the machines that would have tested the
@@ -120,7 +115,7 @@ func (m *Machine) CompetingCommands(agentID string) (byArtifact [][]Rival) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	ordinal, ok := m.index.ordinals[agentID]
-	if !ok || len(m.index.active) < 2 || m.Level() < LevelEvidence {
+	if !ok || len(m.index.active) < 2 {
 		return nil
 	}
 	rollouts := map[string][]*activeRollout{}

@@ -14,7 +14,6 @@ import (
 const (
 	maxFailureMessage = 4 << 10
 	maxFailureClass   = 64
-	maxEarlierMessage = 256 // for an earlier try's message, in older versions (before levelLongReasons)
 	maxCancelRefused  = 256
 )
 
@@ -32,9 +31,9 @@ type AgentReports struct {
 	AgentID string       `cbor:"1,keyasint"`
 	Reports []api.Report `cbor:"2,keyasint"`
 	// Known refers to the parts of the first report's inventory that the state already has; see
-	// Machine.AbbreviateReports. It needs levelShared.
+	// Machine.AbbreviateReports.
 	Known *KnownParts `cbor:"3,keyasint,omitempty"`
-	// Earlier means that the agent is of an earlier version, which does not announce its changes. It needs LevelStops.
+	// Earlier means that the agent does not announce its changes; see retryAfterDowngrade.
 	Earlier bool `cbor:"4,keyasint,omitempty"`
 }
 
@@ -48,7 +47,7 @@ func (e Reports) apply(t *tx) []*api.Error {
 			if i > 0 {
 				known = nil
 			}
-			if a.Earlier && t.hasLevel(LevelStops) && t.retryAfterDowngrade(a.AgentID, &a.Reports[i]) {
+			if a.Earlier && t.retryAfterDowngrade(a.AgentID, &a.Reports[i]) {
 				errs = append(errs, nil)
 				continue
 			}
@@ -65,7 +64,7 @@ func (t *tx) applyReport(agentID string, r *api.Report, known *KnownParts) *api.
 	if err := checkReport(r); err != nil {
 		return err
 	}
-	if r.CommandID == "" && r.Inventory != nil && t.hasLevel(levelScans) {
+	if r.CommandID == "" && r.Inventory != nil {
 		return t.applyScheduledScan(agentID, r, known)
 	}
 	c, err := t.loadCommand(agentID, r.CommandID)
@@ -106,9 +105,6 @@ func (t *tx) applyReport(agentID string, r *api.Report, known *KnownParts) *api.
 		return nil
 	}
 	t.putExecution(c, t.withRetry(c, row, r))
-	if isSuccess(row.State) && !c.rollout.Stops {
-		t.freeTurns(c)
-	}
 	return nil
 }
 
@@ -119,7 +115,6 @@ func (t *tx) putLog(c *command, r *api.Report) {
 		return
 	}
 	log := r.Log.Trim(r.State == api.StateSucceeded)
-	t.dropNewerLogFields(log)
 	t.put(logKey(c.rollout.ID, c.ordinal, c.try), log)
 	t.noteEndedServices(c.ordinal, log.EndedServices)
 }
@@ -139,11 +134,7 @@ func (t *tx) withRetry(c *command, row executionRow, r *api.Report) executionRow
 	if !t.now.Add(wait).Before(c.rollout.ExpiresAt) && !c.rollout.Renews {
 		return row
 	}
-	failure := *row.Failure
-	if !t.hasLevel(levelLongReasons) {
-		failure.Message = truncate(failure.Message, maxEarlierMessage)
-	}
-	next := t.nextTryRow(c, &row, tryRow{Report: r.ID, Failure: &failure})
+	next := t.nextTryRow(c, &row, tryRow{Report: r.ID, Failure: row.Failure})
 	next.NotBefore = t.now.Add(wait)
 	return next
 }
@@ -160,13 +151,8 @@ func (t *tx) nextTryRow(c *command, row *executionRow, ended tryRow) executionRo
 		ended.Created = row.Earlier[n-1].EndedAt
 	}
 	next := executionRow{State: api.StatePending, Try: row.try() + 1, Transfer: row.Transfer, Earlier: append(slices.Clip(row.Earlier), ended)}
-	if t.hasLevel(LevelEvidence) {
-		next.Evidence = row.Evidence.forNextTry(ended.Failure)
-		next.Site = row.Site
-	}
-	if next.earlierTryMayHaveChanged() && !c.rollout.Stops {
-		next.Groups = row.Groups
-	}
+	next.Evidence = row.Evidence.forNextTry(ended.Failure)
+	next.Site = row.Site
 	return next
 }
 
@@ -215,7 +201,7 @@ func (t *tx) withReport(c *command, r *api.Report) executionRow {
 		row.CancelRefused = truncate(r.CancelRefused, maxCancelRefused)
 	}
 	row.State = r.State
-	if r.State == api.StateSucceeded && r.Log.KeptBack() && c.rollout.Kind != api.KindRehearsePatches && t.hasLevel(levelPatches) {
+	if r.State == api.StateSucceeded && r.Log.KeptBack() && c.rollout.Kind != api.KindRehearsePatches {
 		row.State = api.StateKeptBack
 	}
 	t.noteProof(c, &row, r.Log)
@@ -230,7 +216,7 @@ func (t *tx) withReport(c *command, r *api.Report) executionRow {
 		row.EndedAt = t.now
 	}
 	if r.Transfer != nil {
-		row.Transfer = t.sanitizeTransfer(*r.Transfer)
+		row.Transfer = sanitizeTransfer(*r.Transfer)
 	}
 	if r.Failure != nil {
 		row.Failure = &api.Failure{
@@ -242,17 +228,11 @@ func (t *tx) withReport(c *command, r *api.Report) executionRow {
 }
 
 // sanitizeTransfer returns an agent's transfer statistics in the form in which they are stored. It clamps the file
-// counts. It also clears the counts that some nodes of the cluster are too old to know.
-func (t *tx) sanitizeTransfer(x api.Transfer) *api.Transfer {
+// counts.
+func sanitizeTransfer(x api.Transfer) *api.Transfer {
 	const maxFiles = 1 << 20
 	for _, n := range x.NoDelta.All() {
 		*n = min(max(*n, 0), maxFiles)
-		if !t.hasLevel(levelTotals) {
-			*n = 0
-		}
-	}
-	if !t.hasLevel(levelCompressor) {
-		x.NoDelta.Compressor = 0
 	}
 	return &x
 }

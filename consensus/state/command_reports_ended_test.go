@@ -39,12 +39,3 @@ func TestReportOpensTheEventAboutEndedServices(t *testing.T) {
 	r.must(Reports{Agents: []AgentReports{r.endsServices(4, "vault.service")}})
 	require.Equal(t, []any{1, "vault.service"}, []any{event().Count, event().Part})
 }
-
-func TestNoEventAboutEndedServicesBesideEarlierNodes(t *testing.T) {
-	r := heldAt(t, levelEndedServices-1, 1)
-	r.must(version("r1", "1.0.0"))
-	r.must(Reports{Agents: []AgentReports{r.endsServices(0, "vault.service")}})
-	require.Empty(t, r.UnresolvedEvents())
-	c, _ := r.Command(api.CommandID("r1", agentName(0)))
-	require.Empty(t, c.Log.EndedServices)
-}

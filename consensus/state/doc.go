@@ -12,7 +12,7 @@
 // and the log is replayed from there. Flush makes the current state durable.
 //
 // All rules share one transaction, so they are in one package. The name of a file begins with its subject.
-// Files that end in _old.go have what only the logs of earlier versions need.
+// Files that begin with stored_ read and convert what earlier releases have stored.
 //
 // # Terms
 //
@@ -58,5 +58,6 @@
 //   - Entries, and the levels that keep nodes of different versions compatible: entry.go, entry_levels.go.
 //   - Transactions, keys, rows, and the index in memory: store_tx.go, store_keys.go, store_rows.go, store_index.go.
 //   - The lock, which a reader must not take twice: store_lock.go.
+//   - The migration of older data, which package migrate runs: stored_migrate.go, stored_tail.go, stored_levels.go.
 //   - Snapshots and backups: snapshot.go, snapshot_restore.go, snapshot_after_restore.go.
 package state

@@ -89,13 +89,12 @@ func TestTokens(t *testing.T) {
 }
 
 // A machine has the labels that its token gives or allows, also if it takes the ID of a
-// revoked agent. Before all nodes know that rule, none applies it.
+// revoked agent.
 func TestTokenLimitsWhatMachinesChoose(t *testing.T) {
 	r := newRig(t)
 	limited := token("t1", api.TokenAgent, 9, map[string]string{"site": "a"})
 	limited.Token.AllowLabels, limited.Token.Region, limited.Token.IDPrefix = []string{"floor"}, "eu", "kiosk-"
-	r.must(limited, token("t2", api.TokenNode, 9, nil), enrol("old", "us", "t1", map[string]string{"pool": "server"}))
-	r.must(firstNode, announce("n1", Level))
+	r.must(limited, token("t2", api.TokenNode, 9, nil))
 
 	r.refuses(api.CodeDenied, enrol("kiosk-1", "eu", "t1", map[string]string{"pool": "server"}))
 	r.refuses(api.CodeDenied, enrol("kiosk-1", "us", "t1", nil))
@@ -191,7 +190,7 @@ func TestNamesAreShared(t *testing.T) {
 
 func TestEnrolment(t *testing.T) {
 	r := newRig(t)
-	r.must(token("t1", api.TokenAgent, 2, map[string]string{"site": "a"}), token("nodes", api.TokenNode, 2, nil))
+	r.must(withOwnLabels(token("t1", api.TokenAgent, 2, map[string]string{"site": "a"})), token("nodes", api.TokenNode, 2, nil))
 	r.refuses(api.CodeUnauthenticated, enrol("a1", "eu", "unknown", nil))
 	r.refuses(api.CodeDenied, enrol("a1", "eu", "nodes", nil))
 	wrong := enrol("a1", "eu", "t1", nil)
@@ -306,7 +305,7 @@ func TestOnlineKey(t *testing.T) {
 	r := newRig(t)
 	next := PutOnlineKey{Sealed: []byte("sealed 2"), Public: []byte("public 2")}
 	r.refuses(api.CodeConflict, next)
-	r.must(InitCluster{"c1", []byte("pem"), []byte("ca"), []byte("sealed 1"), []byte("public 1"), digest("operator"), nil}, next)
+	r.must(InitCluster{"c1", []byte("pem"), []byte("ca"), []byte("sealed 1"), []byte("public 1"), digest("operator"), nil, 0}, next)
 	adopt := PutTrust{Root: &Metadata{1, []byte("x")}, OnlineKey: []byte("public 1")}
 	r.refuses(api.CodeConflict, adopt)
 	adopt.OnlineKey = next.Public

@@ -107,6 +107,14 @@ func (Batch) apply(*tx) []*api.Error { panic("a Batch is decoded before it is ap
 
 func (batch) entryType() EntryType { return TypeBatch }
 
+// level returns the highest level that one of the records needs.
+func (e batch) level() (level int) {
+	for _, b := range e {
+		level = max(level, levelOf(b))
+	}
+	return level
+}
+
 func (e batch) apply(t *tx) []*api.Error {
 	var errs []*api.Error
 	t.parts = make([]int, len(e))

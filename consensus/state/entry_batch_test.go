@@ -3,7 +3,6 @@ package state
 import (
 	"testing"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
@@ -79,59 +78,4 @@ func TestBatchRefusesWhatDoesNotBelong(t *testing.T) {
 		require.ErrorIs(t, err, ErrCorrupt, name)
 		require.ErrorIs(t, CheckEntry(entry), ErrCorrupt, name)
 	}
-}
-
-// The level of a cluster is the lowest that any node knows, and it never falls.
-func TestLevels(t *testing.T) {
-	r := newRig(t)
-	put := func(id string) PutNode {
-		return PutNode{
-			Node:    api.Node{ID: id, Region: "eu", MeshAddr: id + ":7420", KeyID: nodeKeys[id].id},
-			TokenID: "t1", TokenSecretHash: digest("t1"),
-		}
-	}
-	r.must(token("t1", api.TokenNode, 9, nil), put("n1"), put("n2"))
-	require.Equal(t, 1, r.Level())
-	r.must(Announce{NodeID: "n1", Level: 2})
-	require.Equal(t, 1, r.Level(), "n2 has said nothing")
-	r.must(Announce{NodeID: "n2", Level: 1})
-	require.Equal(t, 1, r.Level())
-	r.must(Announce{NodeID: "n2", Level: 2})
-	require.Equal(t, 2, r.Level())
-	r.refuses(api.CodeConflict, Announce{NodeID: "n2", Level: 1})
-	r.must(put("n3"))
-	require.Equal(t, 2, r.Level(), "it never falls")
-	require.Equal(t, 0, r.LevelOfNode("n3"))
-	r.refuses(api.CodeConflict, Announce{NodeID: "n3", Level: 1})
-
-	// A version that knows less than the cluster uses stops when the level rises,
-	// and cannot open such a state.
-	next := func(id string) Announce { return announce(id, Level+1) }
-	r.must(next("n1"), next("n2"))
-	for name, forged := range map[string]Announce{
-		"unsigned":           {NodeID: "n3", Level: Level + 1},
-		"of another node":    {NodeID: "n3", Level: Level + 1, PublicKey: next("n1").PublicKey, Signature: next("n1").Signature},
-		"for another level":  {NodeID: "n3", Level: 1 << 20, PublicKey: next("n3").PublicKey, Signature: next("n3").Signature},
-		"of a node that was": {NodeID: "n9", Level: Level + 1, PublicKey: next("n1").PublicKey, Signature: next("n1").Signature},
-	} {
-		require.Equal(t, api.CodeDenied, api.CodeOf(r.apply(forged).Err()), name)
-	}
-	require.Equal(t, 2, r.Level(), "a stolen leader cannot stop the others")
-	r.index++
-	entry, err := EncodeEntry(TypeAnnounce, r.now, next("n3"))
-	require.NoError(t, err)
-	_, err = r.Apply(Entry{r.index, entry})
-	require.ErrorIs(t, err, ErrCorrupt)
-	newer := newRig(t)
-	b, err := marshal(levelsRow{Level: Level + 1})
-	require.NoError(t, err)
-	require.NoError(t, newer.db.Set(keyLevels, b, pebble.NoSync))
-	require.ErrorContains(t, newer.load(), "run the version that the other nodes run")
-
-	// A node with an old version holds the level down only until it is removed.
-	r = newRig(t)
-	r.must(token("t1", api.TokenNode, 9, nil), put("n1"), put("n2"), Announce{NodeID: "n1", Level: 2}, Announce{NodeID: "n2", Level: 1})
-	require.Equal(t, 1, r.Level())
-	r.must(RemoveNode{ID: "n2"})
-	require.Equal(t, 2, r.Level())
 }

@@ -12,10 +12,7 @@ func DescribeRequest(entry []byte) (what, correlation string) {
 	if err != nil {
 		return "", ""
 	}
-	if s, ok := b.(signed); ok {
-		b = s.change
-	}
-	switch e := b.(type) {
+	switch e := unsigned(b).(type) {
 	case CreateRollout:
 		return "rollout " + e.ID, e.CorrelationID
 	case EditSettings:

@@ -34,7 +34,7 @@ func samples() []body {
 	retried.CommandID = "r3:a1"
 	retried.Log = &api.ExecutionLog{ExitCode: &exit, Stdout: "out", Stderr: "err", Cut: true, Steps: []api.Step{{Name: "download", Millis: 12}}}
 	return []body{
-		InitCluster{"c1", []byte("pem"), []byte("ca"), []byte("online"), []byte("pkix"), digest("operator"), nil},
+		InitCluster{"c1", []byte("pem"), []byte("ca"), []byte("online"), []byte("pkix"), digest("operator"), nil, 0},
 		PutNode{Node: api.Node{ID: "n1", Region: "eu", MeshAddr: "n1:7421", KeyID: hexDigest("n1")}},
 		token("t1", api.TokenAgent, 3, map[string]string{"site": "a"}),
 		enrol("a1", "eu", "t1", map[string]string{"role": "kiosk", "floor": "1"}),
@@ -84,7 +84,7 @@ func samples() []body {
 		PutTrust{Root: &Metadata{2, signableRoot(2)}},
 		recovery("zoe", epoch, sampleRootKeys...),
 		PutOperator{Operator: api.Operator{ID: "bob", Role: api.OperatorAdmin}, SecretHash: digest("bob")},
-		Announce{NodeID: "n2", Level: levelAssignments},
+		Announce{NodeID: "n2", Level: 6},
 		CancelCommand{"r3:a2"},
 		rollout("r4", api.Selector{All: true}),
 		lease("a2", "r4:a2"),
@@ -174,10 +174,11 @@ func samplesOfLevel12() []body {
 		ExtendOperator{ID: "bob", Until: 1 << 31},
 		ReportPolicy{Name: "p", By: "bob", Report: api.PolicyReport{Selector: api.Selector{All: true}, Failure: api.PolicyProblem{Message: "m", Hint: "h"}}},
 		NoteNotifier{Operator: "bob", Failing: true},
+		InitCluster{ClusterID: "c1", FounderKey: bob.Public(), Level: 14},
 	}
 }
 
-// samplesOfPolicies returns the entries of levelWholePolicies, which are only encoded.
+// samplesOfPolicies returns entries of policies, which are only encoded.
 func samplesOfPolicies() []body {
 	signed := &api.SignedPolicy{Content: []byte("{}"), Signatures: map[string][]byte{"k": {1}}}
 	return []body{
@@ -224,8 +225,8 @@ func planned(e CreateRollout, p api.Plan) CreateRollout {
 	return e
 }
 
-// The bytes of an entry, and the state that entries produce, must never change: new
-// versions replay old logs.
+// The bytes of an entry must never change, because the migration reads old logs. The state that entries produce at
+// Floor must not change either, because nodes of the last release apply the same log.
 func TestGoldenEntries(t *testing.T) {
 	r := newRig(t)
 	seen := map[EntryType]int{}
@@ -250,22 +251,40 @@ func TestGoldenEntries(t *testing.T) {
 		require.Equal(t, b, decoded)
 	}
 	require.Len(t, seen, len(bodies), "a type has no sample")
-	r.must(samples()...)
+	r.amend(samples())
 	sum, err := r.Hash()
 	require.NoError(t, err)
 	golden(t, "state.hex", sum)
 	r = fleet(t)
-	r.must(firstNode, announce("n1", 10))
+	r.must(firstNode, announce("n1", Floor))
 	r.must(samplesOfLevel10()...)
 	sum, err = r.Hash()
 	require.NoError(t, err)
 	golden(t, "state-10.hex", sum)
 	r = fleet(t)
-	r.must(firstNode, InitCluster{ClusterID: "c1", Authorities: []byte("pem"), OperatorTokenHash: digest("operator")}, announce("n1", 11))
+	r.must(firstNode, InitCluster{ClusterID: "c1", Authorities: []byte("pem"), OperatorTokenHash: digest("operator")}, announce("n1", Floor))
 	r.must(samplesOfLevel11(t, r.index+1)...)
 	sum, err = r.Hash()
 	require.NoError(t, err)
 	golden(t, "state-11.hex", sum)
+}
+
+// amend applies samples, although they lack signatures and are from before the tokens that limit labels.
+func (r *rig) amend(samples []body) {
+	r.Helper()
+	for _, b := range samples {
+		switch e := b.(type) {
+		case Announce: // of levels below Floor; the later samples depend on their indexes
+			b = Tick{}
+		case InitCluster:
+			e.Level = Floor
+			b = e
+		case CreateToken:
+			b = withOwnLabels(e)
+		}
+		require.NoError(r, r.Amend(mustEncode(r, b)), "%T", b)
+	}
+	r.index = r.Applied()
 }
 
 func golden(t *testing.T, name string, got []byte) {

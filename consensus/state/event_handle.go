@@ -27,12 +27,12 @@ func (h HandleEvent) handle(t *tx) *api.Error {
 		e.AcknowledgedAt = t.now
 		e.AcknowledgedBy = h.By
 		t.put(eventKey(e.Seq), e)
-	case t.resolvingRemovesPolicy(e.Kind):
+	case resolvingRemovesPolicy(e.Kind):
 		if err := t.forgetPolicy(&e); err != nil {
 			return err
 		}
 		t.resolveEvent(&e, h.By)
-	case e.Kind == api.EventNotifierSilent && t.hasLevel(LevelSilence):
+	case e.Kind == api.EventNotifierSilent:
 		t.forgetNotifier(e.Subject)
 		t.resolveEvent(&e, h.By)
 	case !t.mayResolveByHand(&e):
@@ -49,14 +49,10 @@ func (h HandleEvent) handle(t *tx) *api.Error {
 // lasts.
 func (t *tx) mayResolveByHand(e *Event) bool {
 	switch e.Kind {
-	case api.EventRolloutFailed:
+	case api.EventRolloutFailed, api.EventServicesEnded, api.EventClusterRestored:
 		return true
-	case api.EventServicesEnded:
-		return t.hasLevel(levelEndedServices)
-	case api.EventClusterRestored:
-		return t.hasLevel(levelRestores)
 	case api.EventRolloutHarmed:
-		return t.hasLevel(LevelSilence) && t.machine.index.byID[e.Subject] == nil
+		return t.machine.index.byID[e.Subject] == nil
 	default:
 		return false
 	}

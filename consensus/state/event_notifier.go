@@ -23,8 +23,7 @@ type Notifier struct {
 	Claims NotifierClaims `cbor:"4,keyasint,omitzero"`
 }
 
-// NotifierClaims is what a notifier reports about itself. It is stored once the cluster's log level has reached
-// LevelStandby. Notifiers up to version 1.1.0 report nothing.
+// NotifierClaims is what a notifier reports about itself. A notifier may report nothing.
 type NotifierClaims struct {
 	Host string `cbor:"1,keyasint,omitempty"`
 	// Partner identifies a second notifier that sends the same mails, by its operator. Standby means that the partner
@@ -56,13 +55,6 @@ type NoteNotifier struct {
 
 	Claims NotifierClaims `cbor:"3,keyasint,omitzero"`
 	Gone   bool           `cbor:"4,keyasint,omitempty"` // another notifier has replaced this one
-}
-
-func (e NoteNotifier) level() int {
-	if e.Gone || e.Claims != (NotifierClaims{}) {
-		return LevelStandby
-	}
-	return LevelSilence
 }
 
 func (NoteNotifier) entryType() EntryType { return TypeNoteNotifier }

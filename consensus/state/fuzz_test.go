@@ -17,6 +17,10 @@ func FuzzApply(f *testing.F) {
 	}
 	a, b := prepared(f), prepared(f)
 	f.Fuzz(func(t *testing.T, entry []byte) {
+		_, decoded, _ := decodeEntry(entry)
+		if founding, ok := decoded.(InitCluster); ok && founding.Level > Level {
+			t.Skip("a cluster of a later version stops the machine for good")
+		}
 		a.TB, b.TB = t, t
 		before := a.rows()
 		index := a.Applied() + 1
@@ -37,11 +41,8 @@ func FuzzApply(f *testing.F) {
 func prepared(tb testing.TB) *rig {
 	tb.Helper()
 	r := newRig(tb)
-	for _, b := range samples()[:8] {
-		if b.entryType() != TypeInitCluster {
-			r.must(b)
-		}
-	}
+	r.amend(samples()[1:8]) // without InitCluster
+	require.NoError(tb, r.MigrateRows(r.now))
 	return r
 }
 

@@ -29,11 +29,8 @@ func (e EnrolAgent) enrol(t *tx) *api.Error {
 	if refused != nil {
 		return refused
 	}
-	limited := t.levels().Level >= LevelTokenLimits
-	if limited {
-		if err := token.Token.CheckMember(e.Agent.ID, e.Agent.Region, e.Agent.Labels); err != nil {
-			return toAPIError(err)
-		}
+	if err := token.Token.CheckMember(e.Agent.ID, e.Agent.Region, e.Agent.Labels); err != nil {
+		return toAPIError(err)
 	}
 	var have agentRow
 	known := t.get(idKey(keyAgent, e.Agent.ID), &have)
@@ -58,12 +55,11 @@ func (e EnrolAgent) enrol(t *tx) *api.Error {
 		return e.replaceEnrolled(t, &token, labels)
 	}
 	if known && !have.Agent.RevokedAt.IsZero() {
-		if limited { // a new machine with the ID of a revoked agent does not inherit that agent's labels
-			if err := checkLabels(labels); err != nil {
-				return toAPIError(err)
-			}
-			t.setLabels(&have, labels)
+		// A new machine with the ID of a revoked agent does not inherit that agent's labels.
+		if err := checkLabels(labels); err != nil {
+			return toAPIError(err)
 		}
+		t.setLabels(&have, labels)
 		return e.enrolAgain(t, &have)
 	}
 	if have.Agent.ID != "" {

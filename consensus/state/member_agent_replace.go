@@ -28,9 +28,6 @@ const byEnrolment = "enrolment"
 // dropInheritedSettings removes the settings of a revoked agent, when a machine takes its ID with an ordinary token. Values
 // that were set after the revocation are meant for the new machine, and stay. So does a freeze, which no token may end.
 func (t *tx) dropInheritedSettings(old *api.Agent) {
-	if !t.hasLevel(levelReplacements) {
-		return
-	}
 	layer := api.SettingsLayer{Kind: api.LayerAgent, Name: old.ID}
 	var edits []settingEdit
 	row := t.machine.index.settings.rows[layer.String()].row

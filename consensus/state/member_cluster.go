@@ -16,11 +16,13 @@ type InitCluster struct {
 	SealedCAKey     []byte `cbor:"3,keyasint"`
 	SealedOnlineKey []byte `cbor:"4,keyasint"`
 	OnlineKeyPublic []byte `cbor:"5,keyasint"` // PKIX DER
-	// OperatorTokenHash is the SHA-256 of the first operator's API token. Only old versions, in which operators had no
-	// keys, set it.
+	// OperatorTokenHash is the SHA-256 of the first operator's API token. It is set instead of FounderKey in
+	// stored entries; see stored_operator.go.
 	OperatorTokenHash []byte `cbor:"6,keyasint"`
 	// FounderKey is the public key of the first operator.
 	FounderKey []byte `cbor:"7,keyasint,omitempty"`
+	// Level is the log level with which the cluster begins. Without it, the first node's Announce sets the level.
+	Level int `cbor:"8,keyasint,omitempty"`
 }
 
 func (InitCluster) entryType() EntryType { return TypeInitCluster }
@@ -48,6 +50,10 @@ func (e InitCluster) apply(t *tx) []*api.Error {
 		OperatorTokenHash: e.OperatorTokenHash,
 		CreatedAt:         t.now,
 	})
+	if levels := t.levels(); e.Level > levels.Level {
+		levels.Level = e.Level
+		t.putLevels(levels)
+	}
 	if len(e.FounderKey) > 0 {
 		t.put(idKey(keyOperator, api.Founder), Operator{
 			Operator:  api.Operator{ID: api.Founder, Role: api.OperatorAdmin, CreatedAt: t.now},

@@ -79,31 +79,3 @@ func TestRemovedNodeCoordinatesNothing(t *testing.T) {
 	r.must(assign("eu", "n2", time.Second, false)) // immediately
 	require.Equal(t, []string{"eu"}, r.Regions())
 }
-
-// A field can be newer than the type of its entry: a node of an older version would
-// ignore it, and its state would differ.
-func TestLevelOfFields(t *testing.T) {
-	meta := Metadata{Version: 1, Bytes: []byte("{}")}
-	for _, c := range []struct {
-		body body
-		want int
-	}{
-		{Tick{}, 1},
-		{PutTrust{Root: &meta}, 1},
-		{PutTrust{Root: &meta, Roles: map[string]Metadata{"app": meta}}, levelRoles},
-		{PublishArtifact{}, 1},
-		{PublishArtifact{Role: "app"}, levelRoles},
-		{LabelAgent{}, 4},
-		{RemoveNode{}, 1},
-		{RemoveNode{Stolen: true}, levelThefts},
-		{CreateToken{}, 1},
-		{CreateToken{Token: api.Token{Region: "eu"}}, LevelTokenLimits},
-		{AssignCoordinators{Leases: []CoordinatorLease{{}}}, 4},
-	} {
-		require.Equal(t, c.want, LevelOfBody(c.body), "%T", c.body)
-		entry, err := EncodeEntry(c.body.entryType(), epoch, c.body)
-		require.NoError(t, err)
-		require.Equal(t, c.want, LevelOfEntry(entry), "%T", c.body)
-		require.LessOrEqual(t, c.want, Level)
-	}
-}

@@ -74,7 +74,7 @@ func (t *tx) moveCommandCounts(ordinal uint32, from, to string) {
 			delete(p.Regions[from].Counts, state)
 		}
 		p.Regions[to].Counts[state]++
-		p.Regions[from].Transfer.Sub(t.countedTransfer(row))
-		p.Regions[to].Transfer.Add(t.countedTransfer(row))
+		p.Regions[from].Transfer.Sub(countedTransfer(row))
+		p.Regions[to].Transfer.Add(countedTransfer(row))
 	}
 }

@@ -123,13 +123,6 @@ type RemoveNode struct {
 
 func (RemoveNode) entryType() EntryType { return TypeRemoveNode }
 
-func (e RemoveNode) level() int {
-	if e.Stolen {
-		return levelThefts
-	}
-	return 1
-}
-
 func (e RemoveNode) apply(t *tx) []*api.Error {
 	key := idKey(keyNode, e.ID)
 	var n api.Node

@@ -15,7 +15,7 @@ import (
 // the same key is accepted.
 type PutOperator struct {
 	Operator api.Operator `cbor:"1,keyasint"` // CreatedAt and RevokedAt are ignored
-	// SecretHash is the SHA-256 of an API token's secret. Only old versions, in which operators had no keys, set it.
+	// SecretHash is the SHA-256 of an API token's secret. Only stored entries have it; see stored_operator.go.
 	SecretHash []byte `cbor:"2,keyasint"`
 	PublicKey  []byte `cbor:"3,keyasint,omitempty"` // Ed25519, see api.OperatorKey
 	// Renew replaces the valid key of an operator with this ID and role.
@@ -39,25 +39,6 @@ type Operator struct {
 
 func (PutOperator) entryType() EntryType { return TypePutOperator }
 
-func (e PutOperator) level() int {
-	if e.Operator.Role == api.OperatorAdmin && e.Operator.Scope != nil {
-		return levelScopes
-	}
-	if e.Operator.ID == api.Founder && e.Renew {
-		return levelFounder
-	}
-	if e.Operator.ScopeOnly {
-		return LevelAccess
-	}
-	if e.Operator.Scope != nil && e.Operator.Scope.HasAlternatives() {
-		return levelAlternatives
-	}
-	if len(e.PublicKey) > 0 {
-		return levelSigned
-	}
-	return 1
-}
-
 func (e PutOperator) apply(t *tx) []*api.Error { return singleResult(e.put(t)) }
 
 func (e PutOperator) put(t *tx) *api.Error {
@@ -66,7 +47,7 @@ func (e PutOperator) put(t *tx) *api.Error {
 	}
 	var have Operator
 	live := t.get(idKey(keyOperator, e.Operator.ID), &have) && have.Live(t.now)
-	reserved := e.Operator.ID == api.Founder && (!e.Renew || !live || !t.hasLevel(levelFounder))
+	reserved := e.Operator.ID == api.Founder && (!e.Renew || !live)
 	if e.Operator.Role.Rank() < 0 || reserved || (len(e.SecretHash) != sha256.Size && len(e.PublicKey) != ed25519.PublicKeySize) {
 		return api.Errorf(api.CodeInvalid, "the operator has no role, no key or a reserved name")
 	}
@@ -80,7 +61,7 @@ func (e PutOperator) put(t *tx) *api.Error {
 		if subtle.ConstantTimeCompare(have.SecretHash, e.SecretHash) == 1 && bytes.Equal(have.PublicKey, e.PublicKey) {
 			return nil
 		}
-		narrowed := t.hasLevel(levelScopes) && IsClusterAdmin(&have.Operator) && !IsClusterAdmin(&e.Operator)
+		narrowed := IsClusterAdmin(&have.Operator) && !IsClusterAdmin(&e.Operator)
 		if !e.Renew || have.Role != e.Operator.Role || narrowed { // a renewal must not give an admin a scope, or the cluster could lose its last full admin
 			return api.Errorf(api.CodeConflict, "operator %s has a key already", e.Operator.ID).
 				WithHint("renew it: %s; to change its role or scope, revoke it first: redflag operator revoke %s", have.RenewCommand(), have.ID)
@@ -89,7 +70,6 @@ func (e PutOperator) put(t *tx) *api.Error {
 	row := Operator{Operator: e.Operator, SecretHash: e.SecretHash, PublicKey: e.PublicKey, Person: t.by.Person, TakenOver: t.renewsOthersCredential(&have)}
 	row.CreatedAt = t.now
 	row.RevokedAt = time.Time{}
-	row.ScopeOnly = row.ScopeOnly && t.hasLevel(LevelAccess)
 	if row.ID == api.Founder {
 		row.ExpiresAt = time.Time{}
 	}
@@ -103,8 +83,7 @@ func HasFirstKey(op *api.Operator) bool {
 	return op.ID == api.Founder && op.CreatedBy == "" && op.RevokedAt.IsZero()
 }
 
-// loadOperator returns an operator by its ID. In a cluster that an old version created, the first operator is stored
-// in the Cluster row.
+// loadOperator returns an operator by its ID. A first operator without a key is stored in the Cluster row.
 func (t *tx) loadOperator(id string) (row Operator, ok bool) {
 	if t.get(idKey(keyOperator, id), &row) || id != api.Founder {
 		return row, row.ID != ""
@@ -115,20 +94,18 @@ func (t *tx) loadOperator(id string) (row Operator, ok bool) {
 // RevokeOperator revokes an operator's key or token, or all sessions of a person. The ID of a session also identifies
 // its person. The last admin with a key cannot be revoked, because nobody could create another one.
 type RevokeOperator struct {
-	// Once the cluster's log level has reached levelPeople, ID can also be a person's current name or email address.
+	// ID can also be a person's current name or email address.
 	ID string `cbor:"1,keyasint"`
 }
 
 func (RevokeOperator) entryType() EntryType { return TypeRevokeOperator }
 
 func (e RevokeOperator) apply(t *tx) []*api.Error {
-	if t.hasLevel(levelPeople) {
-		id, err := resolveOperatorID(t.get, allRows[personRow](t, keyPerson), e.ID)
-		if err != nil {
-			return singleResult(err)
-		}
-		e.ID = id
+	id, err := resolveOperatorID(t.get, allRows[personRow](t, keyPerson), e.ID)
+	if err != nil {
+		return singleResult(err)
 	}
+	e.ID = id
 	return singleResult(e.revoke(t))
 }
 
@@ -138,7 +115,7 @@ func (e RevokeOperator) revoke(t *tx) *api.Error {
 		if t.revokePerson(e.ID) {
 			return nil
 		}
-		// Already revoked: a first operator that an old version created has no row after its revocation.
+		// Already revoked: a first operator without a key has no row after its revocation.
 		if e.ID == api.Founder {
 			return nil
 		}
@@ -183,8 +160,7 @@ func (t *tx) allOperators() (ops []Operator) {
 	return append(ops, allRows[Operator](t, keyOperator)...)
 }
 
-// Operators returns all operators. If an old version created the cluster, the list begins with the cluster's founding
-// operator.
+// Operators returns all operators. A first operator without a key comes first.
 func (m *Machine) Operators() []Operator {
 	c, _ := m.Cluster()
 	rows := readAll[Operator](m, keyOperator)

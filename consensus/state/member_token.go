@@ -21,16 +21,6 @@ type CreateToken struct {
 
 func (CreateToken) entryType() EntryType { return TypeCreateToken }
 
-func (e CreateToken) level() int {
-	if e.Token.Replaces != "" {
-		return levelReplacements
-	}
-	if len(e.Token.AllowLabels) > 0 || e.Token.Region != "" || e.Token.IDPrefix != "" {
-		return LevelTokenLimits
-	}
-	return 1
-}
-
 func (e CreateToken) apply(t *tx) []*api.Error { return singleResult(e.create(t)) }
 
 func (e CreateToken) create(t *tx) *api.Error {

@@ -18,15 +18,11 @@ import (
 type Announce struct {
 	NodeID string `cbor:"1,keyasint"`
 	Level  int    `cbor:"2,keyasint"`
-	// PublicKey (PKIX DER) and Signature prove that the node itself announced the level; see LevelClaim.
+	// PublicKey (PKIX DER) and Signature prove that the node itself announced the level; see LevelClaim. A node stops
+	// when the cluster uses a level that it does not support, so a compromised leader must not announce for other nodes.
 	PublicKey []byte `cbor:"3,keyasint,omitempty"`
 	Signature []byte `cbor:"4,keyasint,omitempty"`
 }
-
-// LevelUnproven is the highest level that a node can announce without a signature, because versions at that level
-// cannot sign. Higher levels need one: a node stops when the cluster uses a level that it does not support, so a
-// compromised leader must not be able to announce levels for other nodes.
-const LevelUnproven = 9
 
 // LevelClaim returns the text that a node signs with its key to announce a level.
 func LevelClaim(nodeID string, level int) []byte {
@@ -53,6 +49,13 @@ type levelsRow struct {
 	Nodes map[string]int `cbor:"2,keyasint"` // the level that each node has announced
 }
 
+// raise raises the cluster's level to the lowest of the given levels of nodes. A cluster without nodes keeps its level.
+func (r *levelsRow) raise(nodes map[string]int) {
+	if len(nodes) > 0 {
+		r.Level = max(r.Level, slices.Min(slices.Collect(maps.Values(nodes))))
+	}
+}
+
 func (Announce) entryType() EntryType { return TypeAnnounce }
 
 func (e Announce) apply(t *tx) []*api.Error {
@@ -60,11 +63,15 @@ func (e Announce) apply(t *tx) []*api.Error {
 		return singleResult(toAPIError(err))
 	}
 	row := t.levels()
+	if row.Level == noLevel && e.Level < Floor {
+		t.fail(ErrBelowFloor)
+		return singleResult(nil)
+	}
 	if e.Level < row.Level {
 		return singleResult(api.Errorf(api.CodeConflict, "node %s knows entries of level %d, and the cluster uses level %d", e.NodeID, e.Level, row.Level).
 			WithHint("run the version that the other nodes run: see redflag nodes"))
 	}
-	if e.Level > LevelUnproven && !e.isSignedByNode(t) {
+	if !e.isSignedByNode(t) {
 		return singleResult(api.Errorf(api.CodeDenied, "level %d is not announced by node %s itself", e.Level, e.NodeID))
 	}
 	row.Nodes[e.NodeID] = e.Level
@@ -73,7 +80,7 @@ func (e Announce) apply(t *tx) []*api.Error {
 }
 
 func (t *tx) levels() levelsRow {
-	row := levelsRow{Level: 1}
+	row := levelsRow{Level: noLevel}
 	t.get(keyLevels, &row)
 	row.Nodes = maps.Clone(row.Nodes)
 	if row.Nodes == nil {
@@ -83,7 +90,7 @@ func (t *tx) levels() levelsRow {
 }
 
 // putLevels stores the log level that each node has announced as supported. It raises the cluster's level to the
-// highest level that all nodes support. A node that has not announced a level counts as level 1.
+// highest level that all nodes support. A node that has not announced a level holds the level where it is.
 func (t *tx) putLevels(row levelsRow) {
 	if t.err != nil {
 		return
@@ -92,20 +99,16 @@ func (t *tx) putLevels(row levelsRow) {
 	from, to := kindSpan(keyNode)
 	t.err = scanRows(t.batch, from, to, func(key, _ []byte) (bool, error) {
 		id := string(key[1:])
-		all[id] = max(all[id], 1)
+		all[id] = max(all[id], noLevel)
 		return true, nil
 	})
-	before := row.Level
-	if len(all) > 0 { // a cluster without nodes keeps its level
-		row.Level = max(row.Level, slices.Min(slices.Collect(maps.Values(all))))
-	}
+	row.raise(all)
 	if row.Level > Level && t.err == nil {
 		t.err = fmt.Errorf("%w: the cluster uses entries of level %d from here on, but this version only knows level %d", ErrCorrupt, row.Level, Level)
 		return
 	}
 	t.level = row.Level
 	t.put(keyLevels, row)
-	t.migrateRows(before, row.Level)
 }
 
 // Level returns the log level that the cluster uses, which decides the features that entries may have. The level is

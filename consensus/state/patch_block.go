@@ -36,7 +36,7 @@ type block struct {
 	Scope    *api.Selector        `cbor:"14,keyasint,omitempty"`
 	Released []api.Selector       `cbor:"15,keyasint,omitempty"`
 	Spared   []string             `cbor:"16,keyasint,omitempty"` // patch sets that may override the block of a rollback although they were approved before it
-	Rollback *rollbackFacts       `cbor:"17,keyasint,omitempty"` // set only for a rollback, from levelEitherOrder on
+	Rollback *rollbackFacts       `cbor:"17,keyasint,omitempty"` // set only for a rollback
 
 	FirstInstall time.Time `cbor:"18,keyasint,omitzero"`
 }
@@ -162,7 +162,7 @@ func (s *stopRow) isHaltForFailures() bool {
 // If the set was already aborted or rolled back, only a rollback blocks its versions again.
 func (t *tx) blockEndedSet(a *assignment, cause api.BlockCause, scope *api.Selector, index uint64) {
 	known := (a.row.Stop.isAborted() || a.isFullyRolledBack()) && cause != api.BlockRolledBack
-	if !t.hasLevel(LevelBlocks) || !a.isPatchSet() || known {
+	if !a.isPatchSet() || known {
 		return
 	}
 	if cause == api.BlockRolledBack {
@@ -170,8 +170,8 @@ func (t *tx) blockEndedSet(a *assignment, cause api.BlockCause, scope *api.Selec
 		return
 	}
 	var spared []*assignment
-	halted := t.hasLevel(levelEitherOrder) && a.row.Stop != nil && a.row.Stop.State == api.RolloutHalted
-	if cause == api.BlockAborted && (a.row.Stop.isHaltForFailures() || halted) {
+	halted := a.row.Stop != nil && a.row.Stop.State == api.RolloutHalted
+	if cause == api.BlockAborted && halted {
 		spared = t.machine.index.setsRolledOutSince(a.row.Stop)
 	}
 	b := t.findOrCreateBlock(a, cause, scope, index)
@@ -193,9 +193,7 @@ func (t *tx) blockRolledBackSet(a *assignment, scope *api.Selector, index uint64
 	}
 	stopped := x.firstBlockIndex(a)
 	b := t.findOrCreateBlock(a, api.BlockRolledBack, scope, index)
-	if t.hasLevel(levelEitherOrder) {
-		b.Rollback = &rollbackFacts{Stopped: stopped, Suspects: suspects}
-	}
+	b.Rollback = &rollbackFacts{Stopped: stopped, Suspects: suspects}
 	if b.Index < index {
 		t.deleteBlock(b) // the index is part of the row's key, so the old row must go
 		b.Index = index

@@ -66,8 +66,8 @@ func TestHaltBlocksTheSuspects(t *testing.T) {
 }
 
 func TestFailureThatChangedNothingBlocksNothing(t *testing.T) {
-	halted := func(level int, result *api.PatchResult) *rig {
-		r := heldAt(t, level, 3)
+	halted := func(result *api.PatchResult) *rig {
+		r := held(t, 3)
 		r.rollsOutSet("a", setWith("bash 2", "openssl 2"))
 		r.must(lease(agentName(1), "a:"+agentName(1)))
 		r.installsSet("a", 0, api.StateFailed, result)
@@ -75,11 +75,10 @@ func TestFailureThatChangedNothingBlocksNothing(t *testing.T) {
 		return r
 	}
 	unchanged := &api.PatchResult{Unchanged: true}
-	require.Len(t, halted(LevelBlocks, unchanged).blockedVersions(), 2)
 	named := &api.PatchResult{Unchanged: true, Failed: []api.KeptPackage{{Name: "bash", Version: "2"}}}
-	require.Equal(t, []string{"bash 2"}, halted(Level, named).blockedVersions())
+	require.Equal(t, []string{"bash 2"}, halted(named).blockedVersions())
 
-	r := fromSnapshot(t, halted(Level, unchanged))
+	r := fromSnapshot(t, halted(unchanged))
 	require.Empty(t, r.Blocks(nil))
 	r.endsSet("a", 1, api.StateFailed, changing(1))
 	require.Equal(t, []string{"openssl 2"}, r.blockedVersions(), "a machine that had begun before the halt")
@@ -345,39 +344,6 @@ func TestScopedOperatorBlocksAndReleasesWithinTheScope(t *testing.T) {
 	g.installsSet("own", 0, api.StateFailed, nil)
 	require.Equal(t, waits.Blocked, g.waitCode("b", 0))
 	require.Empty(t, g.waitCode("b", 1))
-}
-
-func TestStoppedSetsOfLevel11BecomeBlocks(t *testing.T) {
-	r := heldAt(t, LevelBlocks-1, 2)
-	var descriptions []body
-	rollOut := func(name string, packages ...string) {
-		s := setWith(packages...)
-		s.Passes = nil
-		descriptions = append(descriptions, r.publishesSet(name, s))
-		r.must(setRollout(name, name, everybody))
-	}
-	rollOut("running", "openssl 2")
-	rollOut("unrelated", "bash 2", "core 2")
-	rollOut("halted", "core 2", "openssl 2")
-	rollOut("paused", "sudo 2")
-	rollOut("aborted", "bash 2")
-	r.installsSet("halted", 0, api.StateFailed, &api.PatchResult{Failed: []api.KeptPackage{{Name: "openssl", Version: "2"}}})
-	r.must(pauseOf("paused"), CancelRollout{"aborted"})
-	rollOut("since", "openssl 2")
-	r.refuses(api.CodeUnavailable, descriptions[0])
-	require.Empty(t, r.Blocks(nil))
-
-	restarted := fromSnapshot(t, r)
-	for _, node := range []*rig{r, restarted} {
-		node.must(announce("n1", LevelBlocks))
-		require.Equal(t, waits.Unread, node.waitCode("running", 1))
-		node.must(descriptions...)
-		require.Equal(t, []string{"openssl 2", "sudo 2"}, node.blockedVersions())
-		require.Equal(t, waits.Blocked, node.waitCode("running", 1))
-		require.Empty(t, node.waitCode("unrelated", 1))
-		require.Empty(t, node.waitCode("since", 1))
-	}
-	require.Equal(t, r.hash(), restarted.hash())
 }
 
 func TestBlockCostsNothingForEachMachine(t *testing.T) {

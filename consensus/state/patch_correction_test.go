@@ -78,26 +78,24 @@ func TestRollbackAndCorrectionWorkInEitherOrder(t *testing.T) {
 }
 
 func TestOnlyACorrectionPassesALaterRollback(t *testing.T) {
-	for level, corrected := range map[int]api.WaitCode{LevelBlocks: waits.Blocked, Level: ""} {
-		r := heldAt(t, level, 2)
-		without := func(name string) api.PatchSet {
-			s := setWith("openssl 2")
-			s.Excepted = []string{name}
-			return s
-		}
-		r.rollsOutSet("earlier", without("shop"))
-		r.rollsOutSet("a", setWith("openssl 2", "shop 2"))
-		r.installsSet("a", 0, api.StateSucceeded, changing(0, 1))
-		r.rollsOutSet("unrelated", without("driver"))
-		r.rollsOutSet("correction", without("shop"))
-		r.must(pauseOf("a"))
-		r.rollsOutSet("unaware", setWith("shop 2"))
-		r.rollsBackSet(waysBack["of the rollout"])
-		r = fromSnapshot(t, r)
-		require.Equal(t, corrected, r.waitCode("correction", 1))
-		for _, id := range []string{"earlier", "unrelated", "unaware"} {
-			require.Equal(t, waits.Blocked, r.waitCode(id, 1), id)
-		}
+	r := held(t, 2)
+	without := func(name string) api.PatchSet {
+		s := setWith("openssl 2")
+		s.Excepted = []string{name}
+		return s
+	}
+	r.rollsOutSet("earlier", without("shop"))
+	r.rollsOutSet("a", setWith("openssl 2", "shop 2"))
+	r.installsSet("a", 0, api.StateSucceeded, changing(0, 1))
+	r.rollsOutSet("unrelated", without("driver"))
+	r.rollsOutSet("correction", without("shop"))
+	r.must(pauseOf("a"))
+	r.rollsOutSet("unaware", setWith("shop 2"))
+	r.rollsBackSet(waysBack["of the rollout"])
+	r = fromSnapshot(t, r)
+	require.Empty(t, r.waitCode("correction", 1))
+	for _, id := range []string{"earlier", "unrelated", "unaware"} {
+		require.Equal(t, waits.Blocked, r.waitCode(id, 1), id)
 	}
 }
 
@@ -140,25 +138,21 @@ func TestNoNewMachineGetsASetThatIsRolledBack(t *testing.T) {
 }
 
 func TestFailedRollbackOfOneMachineStopsTheSetOnlyThere(t *testing.T) {
-	for level, blocks := range map[int]int{LevelBlocks: 0, Level: 1} {
-		r := heldAt(t, level, 2)
-		r.rollsOutSet("a", setWith("shop 2"))
-		r.must(lease(agentName(0), "a:"+agentName(0)))
-		r.rollsBackSet(CreateRollout{Selector: api.Selector{Agents: []string{agentName(0)}}})
-		r.endsSet("a", 0, api.StateSucceeded, changing(0))
-		r.installsSet("back", 0, api.StateFailed, nil)
-		require.Len(t, r.Blocks(nil), blocks)
-		require.Empty(t, r.waitCode("a", 1))
-	}
+	r := held(t, 2)
+	r.rollsOutSet("a", setWith("shop 2"))
+	r.must(lease(agentName(0), "a:"+agentName(0)))
+	r.rollsBackSet(CreateRollout{Selector: api.Selector{Agents: []string{agentName(0)}}})
+	r.endsSet("a", 0, api.StateSucceeded, changing(0))
+	r.installsSet("back", 0, api.StateFailed, nil)
+	require.Len(t, r.Blocks(nil), 1)
+	require.Empty(t, r.waitCode("a", 1))
 }
 
 func TestAbortOfAnUntriedSetLetsItsNewRolloutGoOn(t *testing.T) {
-	for level, want := range map[int]api.WaitCode{LevelBlocks: waits.Blocked, Level: ""} {
-		r := heldAt(t, level, 2)
-		r.must(r.publishesSet("a", setWith("openssl 2")), planned(setRollout("a", "a", everybody), api.Plan{RegionOrder: []string{"eu"}}))
-		r.installsSet("a", 0, api.StateSucceeded, &api.PatchResult{Tried: new(false)})
-		require.Equal(t, api.RolloutHalted, r.rolloutState("a"))
-		r.must(setRollout("again", "a", everybody), CancelRollout{"a"})
-		require.Equal(t, want, r.waitCode("again", 1))
-	}
+	r := held(t, 2)
+	r.must(r.publishesSet("a", setWith("openssl 2")), planned(setRollout("a", "a", everybody), api.Plan{RegionOrder: []string{"eu"}}))
+	r.installsSet("a", 0, api.StateSucceeded, &api.PatchResult{Tried: new(false)})
+	require.Equal(t, api.RolloutHalted, r.rolloutState("a"))
+	r.must(setRollout("again", "a", everybody), CancelRollout{"a"})
+	require.Empty(t, r.waitCode("again", 1))
 }

@@ -37,9 +37,6 @@ func (DescribeSet) entryType() EntryType { return TypeDescribeSet }
 func (e DescribeSet) apply(t *tx) []*api.Error { return singleResult(e.describe(t)) }
 
 func (e DescribeSet) describe(t *tx) *api.Error {
-	if !t.hasLevel(LevelBlocks) {
-		return api.Errorf(api.CodeUnavailable, "not all nodes know the contents of patch sets yet")
-	}
 	x := t.machine.index
 	if x.sets[e.Version] != nil {
 		return nil
@@ -57,9 +54,6 @@ func (e DescribeSet) describe(t *tx) *api.Error {
 	t.get(idKey(keySet, e.Version), &row)
 	ifExcluded := row.setContents(payload)
 	row.Passes = append(row.Passes, x.blocksOverriddenByExclusion(&row, ifExcluded)...)
-	if !t.hasLevel(levelEitherOrder) {
-		row.Excepted = nil
-	}
 	t.put(idKey(keySet, e.Version), row)
 	x.addSet(e.Version, row)
 	t.completeBlocks(e.Version)

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/wire/protocol"
 )
 
 const (
@@ -26,13 +25,6 @@ type Accept struct {
 }
 
 func (Accept) entryType() EntryType { return TypeAccept }
-
-func (e Accept) level() int {
-	if e.Request.Exclude {
-		return protocol.LevelExclusions
-	}
-	return 1
-}
 
 func (e Accept) apply(t *tx) []*api.Error { return singleResult(e.accept(t)) }
 

@@ -99,15 +99,6 @@ func withoutExcluded(versions map[api.PackageVersion]bool, packages excluded.Pac
 	return rest
 }
 
-// firstExcludedVersion returns the first version in the patch set that belongs to an excluded package.
-func (s *patchSet) firstExcludedVersion(packages excluded.Packages) (_ api.PackageVersion, found bool) {
-	i := slices.IndexFunc(s.row.Versions, func(v api.PackageVersion) bool { return packages.Has(v.Name, v.Version) })
-	if i < 0 {
-		return api.PackageVersion{}, false
-	}
-	return s.row.Versions[i], true
-}
-
 // ExcludedPackages returns the packages that are excluded on an agent, sorted. It only reads memory.
 func (m *Machine) ExcludedPackages(agentID string) excluded.Packages {
 	m.mu.RLock()
@@ -127,76 +118,15 @@ func (m *Machine) ExclusionLookup() func(*api.Agent) excluded.Packages {
 	return m.index.exclusions.packagesExcludedOn
 }
 
-// ExcludedVersionIn returns the name and version of a package in a patch set that is excluded on an agent, or "". If
-// the agent has exclusions and the set's contents are not known yet, it returns a phrase that names the set.
-func (m *Machine) ExcludedVersionIn(agentID, set string) string {
-	packages := m.ExcludedPackages(agentID)
-	if len(packages) == 0 {
-		return ""
-	}
+// Exclusions returns the package exclusions that are in force for any of the selected agents, the oldest first.
+func (m *Machine) Exclusions(among api.Selector) []api.Exclusion {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	s := m.index.sets[set]
-	if s == nil {
-		return "what " + set + " may contain"
-	}
-	v, found := s.firstExcludedVersion(packages)
-	if !found {
-		return ""
-	}
-	return v.Name + " " + v.Version
-}
-
-// SetOfCommand returns the patch set that an unfinished rollout's command installs, or "". It only reads memory.
-func (m *Machine) SetOfCommand(commandID string) string {
-	rolloutID, _, _ := api.SplitCommandID(commandID)
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	if r := m.index.byID[rolloutID]; r != nil && r.row.installsPatchSet() {
-		return r.row.Version
-	}
-	return ""
-}
-
-// Exclusions returns the package exclusions that are in force for any of the selected agents, the oldest first. The
-// function old must return the agents whose version is too old to obey exclusions. old is called without the lock, and
-// only if there is an exclusion.
-func (m *Machine) Exclusions(among api.Selector, old func() *roaring.Bitmap) []api.Exclusion {
-	m.mu.RLock()
-	none := len(m.index.exclusions.InForce) == 0
-	m.mu.RUnlock()
 	all := []api.Exclusion{}
-	if none {
-		return all
-	}
-	tooOld := old()
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	x := m.index
-	for _, a := range x.exclusions.InForce {
-		agents := roaring.And(x.selectAgents(a.Selector), x.selectAgents(among))
-		if !agents.IsEmpty() {
-			all = append(all, x.toAPIExclusion(a, roaring.And(agents, tooOld).ToArray()))
+	for _, a := range m.index.exclusions.InForce {
+		if m.index.selectAgents(a.Selector).Intersects(m.index.selectAgents(among)) {
+			all = append(all, api.Exclusion{Acceptance: a})
 		}
 	}
 	return all
-}
-
-// maxOldAgents is the maximum length of api.Exclusion.OldAgents.
-const maxOldAgents = 20
-
-func (x *index) toAPIExclusion(a api.Acceptance, old []uint32) api.Exclusion {
-	e := api.Exclusion{Acceptance: a}
-	for _, ordinal := range old[:min(len(old), maxOldAgents)] {
-		e.OldAgents = append(e.OldAgents, x.agents[ordinal].id)
-	}
-	for _, set := range x.assignments {
-		if set.set == nil || !slices.ContainsFunc(old, func(ordinal uint32) bool { return x.willReachAgent(set, ordinal) }) {
-			continue
-		}
-		if _, found := set.set.firstExcludedVersion(a.Packages); found {
-			e.Waiting = append(e.Waiting, set.row.Rollout)
-		}
-	}
-	return e
 }

@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
-	"redflag/internal/wire/protocol"
 	"redflag/internal/wire/waits"
 )
 
@@ -29,7 +28,6 @@ func TestExclusionReachesAgentsUntilItEnds(t *testing.T) {
 	}
 	limited := exclusionOf(everybody, "shop=2")
 	limited.Request.Until = r.now.Add(time.Hour)
-	require.Equal(t, protocol.LevelExclusions, LevelOfEntry(mustEncode(t, limited)))
 	r.must(limited, exclusionOf(api.Selector{Agents: []string{first}}, "scale"))
 	requireExcluded("scale", "shop=2")
 	require.ElementsMatch(t, []string{"shop=2"}, r.ExcludedPackages(agentName(1)))

@@ -17,7 +17,7 @@ import (
 // have the same installed packages.
 func (t *tx) previouslyOutdatedPackages(agentID string, next *api.Inventory) map[string]bool {
 	var row inventoryRow
-	if !t.hasLevel(levelLostSets) || !t.get(idKey(keyInventory, agentID), &row) {
+	if !t.get(idKey(keyInventory, agentID), &row) {
 		return nil
 	}
 	if row.At.IsZero() || row.Fingerprint == next.Fingerprint {

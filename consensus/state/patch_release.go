@@ -1,8 +1,6 @@
 package state
 
 import (
-	"slices"
-
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"redflag/api"
@@ -128,20 +126,6 @@ func (t *tx) cancelUnstartedCommands(r *activeRollout, agents *roaring.Bitmap) {
 			t.cancelAsUnselected(r, ordinal)
 		}
 	}
-}
-
-// HasSourceOfOtherRelease reports whether a machine uses a package source for which a patch set has only the index of
-// another OS release. It only reads memory.
-func (m *Machine) HasSourceOfOtherRelease(agentID, set string) bool {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	ordinal, known := m.index.ordinals[agentID]
-	s := m.index.sets[set]
-	system := m.index.systems[ordinal]
-	if !known || s == nil || system == nil {
-		return false
-	}
-	return slices.ContainsFunc(system.Indexes, func(i api.PackageIndex) bool { return s.isIndexForOtherRelease(system, i.URL) })
 }
 
 // AgentsOfOtherReleases returns the agents to which a patch set does not apply, because they run another OS release.

@@ -26,8 +26,6 @@ func TestSetLeavesOutOtherReleases(t *testing.T) {
 	r = fromSnapshot(t, r)
 	require.Equal(t, []uint32{0, 2}, r.MembersOf("a").ToArray(), "a machine without a scan is a member")
 	require.Empty(t, r.lackedSets(1))
-	require.True(t, r.HasSourceOfOtherRelease(agentName(1), "a"))
-	require.False(t, r.HasSourceOfOtherRelease(agentName(0), "a"))
 
 	r.scansDebian(2, "12")
 	r.installsSet("a", 0, api.StateSucceeded, changing(0))

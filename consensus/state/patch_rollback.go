@@ -12,9 +12,8 @@ import (
 // as soon as it is created. Otherwise a new machine could get a bad set while the others fail to roll it back.
 
 // undoesLastSets reports whether a rollout is a rollback of whichever patch set each machine installed last.
-func (t *tx) undoesLastSets(r *rolloutRow) bool {
-	ofSets := r.Kind == api.KindRollback && r.Artifact == api.PatchesArtifact
-	return ofSets && r.Undoes == "" && t.hasLevel(levelEitherOrder)
+func (r *rolloutRow) undoesLastSets() bool {
+	return r.Kind == api.KindRollback && r.Artifact == api.PatchesArtifact && r.Undoes == ""
 }
 
 // stopLastSets stops the patch sets that the given agents installed last, when rollback r undoes those sets. It blocks
@@ -22,7 +21,7 @@ func (t *tx) undoesLastSets(r *rolloutRow) bool {
 // machines of a set, the set ends for its own selector instead, which includes future machines. That requires the set's
 // selector to be inside scope.
 func (t *tx) stopLastSets(r *rolloutRow, agents *roaring.Bitmap, scope *api.Selector) {
-	if !t.undoesLastSets(r) {
+	if !r.undoesLastSets() {
 		return
 	}
 	x := t.machine.index

@@ -32,8 +32,7 @@ type setRow struct {
 	KnowsBlocks bool `cbor:"11,keyasint,omitempty"`
 	// UpgradeFrom is the OS release that a release upgrade starts from. It is empty for other sets.
 	UpgradeFrom string `cbor:"12,keyasint,omitempty"`
-	// Excepted lists the packages that the approver left out by name. It is empty while the cluster's log level is
-	// below levelEitherOrder (older versions).
+	// Excepted lists the packages that the approver left out by name.
 	Excepted []string `cbor:"13,keyasint,omitempty"`
 }
 
@@ -117,7 +116,7 @@ func (x *index) loadPatches(r pebble.Reader) error {
 
 // notePublishedSet records the log index at which a patch set was published. It ignores other artifacts.
 func (t *tx) notePublishedSet(a *api.Artifact) {
-	if a.Name == api.PatchesArtifact && t.hasLevel(LevelBlocks) {
+	if a.Name == api.PatchesArtifact {
 		t.put(idKey(keySet, a.Version), setRow{Published: t.index})
 	}
 }
@@ -168,7 +167,7 @@ func (t *tx) forgetUnusedSets() {
 func (m *Machine) SetsToDescribe(now time.Time) (sets []api.Artifact) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if m.closed || m.Level() < LevelBlocks {
+	if m.closed {
 		return nil
 	}
 	inUse := m.index.setsInUse()

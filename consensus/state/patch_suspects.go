@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/wire/protocol"
 )
 
 // maxBlockAgents is the maximum number of failed machines that a block lists.
@@ -19,9 +18,7 @@ const maxBlockAgents = 20
 // left out. No versions are added after a halt whose failures changed nothing on the machines.
 func (t *tx) addSuspects(b *block, a *assignment, spared ...*assignment) {
 	t.eachFailure(a, func(_ *rolloutRow, ordinal uint32, row *executionRow) { b.addFailedAgent(ordinal, row) })
-	if t.hasLevel(protocol.LevelExclusions) {
-		b.FirstInstall = t.firstInstallOf(a)
-	}
+	b.FirstInstall = t.firstInstallOf(a)
 	if a.set == nil {
 		return
 	}
@@ -57,7 +54,7 @@ func (t *tx) hasOnlyHarmlessFailures(a *assignment) bool {
 	harmless := 0
 	others := 0
 	t.eachFailure(a, func(r *rolloutRow, ordinal uint32, row *executionRow) {
-		if t.isHarmlessFailure(a, r, ordinal, row) {
+		if t.isHarmlessFailure(r, ordinal, row) {
 			harmless++
 		} else {
 			others++
@@ -69,35 +66,29 @@ func (t *tx) hasOnlyHarmlessFailures(a *assignment) bool {
 // isFirstHarmfulFailure reports whether command c is the first failure of a halted patch set that the set's packages
 // may have caused. In that case, all other failed commands failed before they changed their machines.
 func (t *tx) isFirstHarmfulFailure(a *assignment, c *command, row *executionRow) bool {
-	if t.isHarmlessFailure(a, &c.rollout, c.ordinal, row) {
+	if t.isHarmlessFailure(&c.rollout, c.ordinal, row) {
 		return false
 	}
 	if a.set.isReleaseUpgrade() {
 		return true
 	}
-	if !t.hasLevel(levelUnchanged) {
-		return false
-	}
 	first := true
 	t.eachFailure(a, func(r *rolloutRow, ordinal uint32, other *executionRow) {
-		first = first && (ordinal == c.ordinal || t.isHarmlessFailure(a, r, ordinal, other))
+		first = first && (ordinal == c.ordinal || t.isHarmlessFailure(r, ordinal, other))
 	})
 	return first
 }
 
 // isHarmlessFailure reports whether a command failed without changing the machine and without naming a failed package.
 // An upgrade of the OS release often fails like that on machines that are not ready for the upgrade.
-func (t *tx) isHarmlessFailure(a *assignment, r *rolloutRow, ordinal uint32, row *executionRow) bool {
-	if !a.set.isReleaseUpgrade() && !t.hasLevel(levelUnchanged) {
-		return false
-	}
+func (t *tx) isHarmlessFailure(r *rolloutRow, ordinal uint32, row *executionRow) bool {
 	return row.failedBeforeChange() || t.reportsNoChange(r, ordinal, row)
 }
 
 // reportsNoChange reports whether the agent has said, for every try of a failed command, that it changed nothing and
 // that no package failed.
 func (t *tx) reportsNoChange(r *rolloutRow, ordinal uint32, row *executionRow) bool {
-	if !t.hasLevel(levelUnchanged) || !row.State.Failed() {
+	if !row.State.Failed() {
 		return false
 	}
 	for try := 1; try <= row.try(); try++ {

@@ -36,13 +36,6 @@ type policyRow struct {
 
 func (ReportPolicy) entryType() EntryType { return TypeReportPolicy }
 
-func (e ReportPolicy) level() int {
-	if r := &e.Report; r.Computer != "" || r.FirstWave != nil || r.Signed != nil {
-		return levelWholePolicies
-	}
-	return levelPolicies
-}
-
 func (e ReportPolicy) apply(t *tx) []*api.Error { return singleResult(e.record(t)) }
 
 func (e ReportPolicy) record(t *tx) *api.Error {
@@ -64,12 +57,10 @@ func (e ReportPolicy) record(t *tx) *api.Error {
 		}
 	}
 	row := policyRow{ReportPolicy: e, At: t.now}
-	if t.hasLevel(levelWholePolicies) {
-		var last policyRow
-		t.get(idKey(keyPolicy, e.Name), &last)
-		row.Pause = last.Pause
-		row.Timers = withTimerReport(last.Timers, api.PolicyTimer{By: e.By, Computer: e.Report.Computer}, t.now)
-	}
+	var last policyRow
+	t.get(idKey(keyPolicy, e.Name), &last)
+	row.Pause = last.Pause
+	row.Timers = withTimerReport(last.Timers, api.PolicyTimer{By: e.By, Computer: e.Report.Computer}, t.now)
 	t.put(idKey(keyPolicy, e.Name), row)
 	return nil
 }
@@ -116,8 +107,8 @@ func policyRows(db pebble.Reader) (all []policyRow, err error) {
 }
 
 // resolvingRemovesPolicy reports whether resolving an event of this kind by hand also removes the event's policy.
-func (t *tx) resolvingRemovesPolicy(kind api.EventKind) bool {
-	return t.hasLevel(levelPolicies) && (kind == api.EventPolicyMissed || kind == api.EventPolicyFailed)
+func resolvingRemovesPolicy(kind api.EventKind) bool {
+	return kind == api.EventPolicyMissed || kind == api.EventPolicyFailed
 }
 
 // forgetPolicy deletes the stored report of the policy that an event is about. If a timer still runs the policy, the

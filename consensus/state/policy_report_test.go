@@ -117,7 +117,6 @@ func TestOnlyOnePolicyComesWithItsFile(t *testing.T) {
 	g := govern(t)
 	e := reportFrom(api.Founder, "laptop")
 	e.Report.Signed = &api.SignedPolicy{Content: []byte("{}")}
-	require.Equal(t, levelWholePolicies, LevelOfBody(e))
 	g.reports(g.founder, e)
 	require.Equal(t, e.Report.Signed, g.monthly().Signed)
 	require.Nil(t, g.Policies(g.now)[0].Signed)

@@ -108,6 +108,12 @@ func token(id string, kind api.TokenKind, seats int, labels map[string]string) C
 	}
 }
 
+// withOwnLabels lets the machines of a token choose the labels role and floor.
+func withOwnLabels(e CreateToken) CreateToken {
+	e.Token.AllowLabels = []string{"role", "floor"}
+	return e
+}
+
 func enrol(id, region, tokenID string, labels map[string]string) EnrolAgent {
 	return EnrolAgent{
 		Agent:   api.Agent{ID: id, Region: region, Labels: labels, KeyID: hexDigest(id)},
@@ -151,7 +157,7 @@ func fleet(tb testing.TB) *rig {
 	tb.Helper()
 	r := newRig(tb)
 	r.must(
-		token("t1", api.TokenAgent, 100, nil),
+		withOwnLabels(token("t1", api.TokenAgent, 100, nil)),
 		enrol("a1", "eu", "t1", map[string]string{"role": "kiosk"}),
 		enrol("a2", "eu", "t1", map[string]string{"role": "till"}),
 		enrol("a3", "eu", "t1", nil),

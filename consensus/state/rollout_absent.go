@@ -13,15 +13,15 @@ import (
 // excusesAbsence reports whether a rollout ignores the timeouts of offline machines instead of counting them as
 // failures. All waves must be open. In addition, either the rollout has succeeded on some machine, or the offline
 // machines will get the version from a later rollout (a follow-up).
-func (t *tx) excusesAbsence(a *activeRollout) bool {
+func (a *activeRollout) excusesAbsence() bool {
 	served := !a.succeeded.IsEmpty() || a.row.Renews || a.row.FollowUpOf != ""
-	return t.hasLevel(levelAbsent) && a.wave == len(a.waves) && served
+	return a.wave == len(a.waves) && served
 }
 
 // noteAbsentAtExpiry records the offline agents of an expiring rollout as absent, so that they do not count as failed.
 // An agent that has already received its command is only marked offline, because that command times out later.
 func (t *tx) noteAbsentAtExpiry(a *activeRollout, p *progressRow) {
-	if !t.excusesAbsence(a) {
+	if !a.excusesAbsence() {
 		return
 	}
 	t.setAbsent(p, roaring.Or(p.absentAgents(), roaring.And(a.offline, roaring.Or(a.pending, a.retries))))
@@ -38,7 +38,7 @@ func (t *tx) noteAbsentAtExpiry(a *activeRollout, p *progressRow) {
 // the command's new row.
 func (t *tx) noteAbsent(c *command, p *progressRow, row *executionRow) {
 	offline := row.Evidence.Offline || c.active.offline.Contains(c.ordinal)
-	if row.State == api.StateTimedOut && offline && t.excusesAbsence(c.active) {
+	if row.State == api.StateTimedOut && offline && c.active.excusesAbsence() {
 		t.setAbsent(p, roaring.Or(p.absentAgents(), roaring.BitmapOf(c.ordinal)))
 	}
 }

@@ -40,22 +40,6 @@ func TestAgentUpdateStaysAssigned(t *testing.T) {
 	require.Empty(t, r.Pending(agentName(2), nil, 0), "a pause stops the follow-ups")
 }
 
-func TestAgentUpdateOfAnEarlierLevelAssignsNothing(t *testing.T) {
-	r := heldAt(t, LevelAgentUpdates-1, 2)
-	r.must(planned(agentUpdate("r1"), api.Plan{Waves: []api.Wave{{Agents: 1}}}))
-	of, _ := r.Rollout("r1")
-	back := NewRollback(api.RollbackRequest{ID: "back"}, of, bitmapOf(0, 1))
-	r.refuses(api.CodeConflict, back)
-
-	r.must(announce("n1", Level))
-	for range 2 {
-		r.finishes("r1", r.due(2)[0], api.StateSucceeded, "")
-	}
-	require.Equal(t, api.RolloutDone, r.rolloutState("r1"))
-	require.Empty(t, r.Assignments())
-	r.must(back)
-}
-
 func TestArchitecturesOfAnAgentUpdate(t *testing.T) {
 	r := held(t, 1)
 	r.must(agentUpdate("r1"))

@@ -16,7 +16,7 @@ import (
 const keptAssignments = 4
 
 // assignmentRow records which version of an artifact the agents of a rollout should have, also after the rollout has
-// ended. The rollout adds its agents wave by wave.
+// ended. The rollout adds its agents wave by wave. The CBOR key 23 is in stored rows, and must not be used again.
 type assignmentRow struct {
 	Artifact      string       `cbor:"1,keyasint"`
 	Rollout       string       `cbor:"2,keyasint"`
@@ -43,8 +43,7 @@ type assignmentRow struct {
 	FollowUps int    `cbor:"14,keyasint,omitempty"`
 	FollowUp  string `cbor:"15,keyasint,omitempty"`
 
-	// Stops means that the assignment follows the rules of LevelStops, and uses the fields below. It is true for all
-	// assignments once the cluster has that level.
+	// Stops is always true. Nodes at the level Floor need it, and all nodes must store the same row.
 	Stops bool      `cbor:"18,keyasint,omitempty"`
 	Stop  *stopRow  `cbor:"19,keyasint,omitempty"` // why the assignment is paused, halted or aborted; nil if it is not
 	Late  lateTally `cbor:"20,keyasint,omitzero"`
@@ -52,9 +51,6 @@ type assignmentRow struct {
 	UndoPlan *api.Plan `cbor:"21,keyasint,omitempty"`
 	// Done is a bitmap of the agents on which a finished rollout has installed the version.
 	Done []byte `cbor:"22,keyasint,omitempty"`
-	// Overlaid is a bitmap of the agents that have a patch set, and have since installed an earlier set or rolled a set
-	// back. It is empty once the cluster has reached the log level LevelBlocks.
-	Overlaid []byte `cbor:"23,keyasint,omitempty"`
 	// UndoneAt is the log index of the latest rollback of the version. RedoneAt is the log index of the latest resume
 	// that overruled a rollback; see rollout_undone.go.
 	UndoneAt uint64 `cbor:"35,keyasint,omitempty"`
@@ -83,7 +79,7 @@ type assignmentRow struct {
 type assignment struct {
 	row                             assignmentRow
 	reached, excluded, failed, kept *roaring.Bitmap
-	done, overlaid, lateFailed      *roaring.Bitmap
+	done, lateFailed                *roaring.Bitmap
 	noted, unseen, skipped, lost    *roaring.Bitmap
 	set                             *patchSet // nil unless the version is a patch set whose contents are known
 }
@@ -92,7 +88,7 @@ type assignment struct {
 func (a *assignment) bitmapFields() map[**roaring.Bitmap]*[]byte {
 	all := map[**roaring.Bitmap]*[]byte{
 		&a.reached: &a.row.Reached, &a.excluded: &a.row.Excluded, &a.failed: &a.row.Failed, &a.kept: &a.row.Kept,
-		&a.done: &a.row.Done, &a.overlaid: &a.row.Overlaid, &a.lateFailed: &a.row.Late.Failed,
+		&a.done: &a.row.Done, &a.lateFailed: &a.row.Late.Failed,
 		&a.noted: &a.row.Noted, &a.unseen: &a.row.Unseen, &a.skipped: &a.row.Skipped, &a.lost: &a.row.Lost,
 	}
 	for _, run := range a.row.Awaited {
@@ -128,9 +124,6 @@ func (a *assignment) appliesTo(ordinal uint32, agent *api.Agent) bool {
 // hasReached reports whether the rollout of the assigned version has got as far as an agent: either the agent's wave
 // has opened, or the version now applies to all agents that match the selector.
 func (a *assignment) hasReached(ordinal uint32, agent *api.Agent) bool {
-	if !a.row.Stops {
-		return a.reached.Contains(ordinal) || (a.row.Open && a.row.Selector.Matches(agent))
-	}
 	return (a.isInForce() || a.reached.Contains(ordinal)) && a.row.Selector.Matches(agent)
 }
 
@@ -146,9 +139,7 @@ func (x *index) coveredAgents(a *assignment) *roaring.Bitmap {
 	if a.isInForce() {
 		out.Or(x.selectAgents(a.row.Selector))
 	}
-	if a.row.Stops {
-		out.And(x.selectAgents(a.row.Selector))
-	}
+	out.And(x.selectAgents(a.row.Selector))
 	out.AndNot(a.excluded)
 	if a.set != nil {
 		out.AndNot(a.set.foreign)
@@ -206,15 +197,6 @@ func (x *index) assignmentOf(r *rolloutRow) *assignment {
 	return nil
 }
 
-// whyWithheld returns the reason why an agent does not get an assigned version now, or "" if there is no such reason.
-// It does not check whether the assignment itself is paused, halted or aborted.
-func (x *index) whyWithheld(a *assignment, agent *api.Agent) string {
-	if r := x.byID[a.row.Rollout]; !a.row.Stops && r != nil && r.state != api.RolloutRunning {
-		return "rollout " + r.row.ID + " is " + string(r.state)
-	}
-	return x.rollbackInProgress(a, agent)
-}
-
 // putAssignment marks an assignment as changed, so that it is written once, after the current log entry has been
 // applied. One entry can change an assignment many times, for example when a bad version fails on many agents.
 func (t *tx) putAssignment(a *assignment) { t.assigned[a] = true }
@@ -240,7 +222,7 @@ func (t *tx) putAssignments() {
 // assignWave records that the agents of a newly opened wave should have the rollout's version. The record (an
 // assignment) is created when the first wave opens.
 func (t *tx) assignWave(r *activeRollout, wave *roaring.Bitmap) {
-	if !r.row.assignsVersion() || r.row.FollowUpOf != "" || !t.hasLevel(levelAssignments) || (r.row.Stops && r.row.RetryOf != "") {
+	if !r.row.assignsVersion() || r.row.FollowUpOf != "" || r.row.RetryOf != "" || !t.keepsAssignments() {
 		return
 	}
 	x := t.machine.index
@@ -248,15 +230,7 @@ func (t *tx) assignWave(r *activeRollout, wave *roaring.Bitmap) {
 	if a == nil {
 		a = newAssignment(&r.row)
 		a.row.Since = t.now
-		if r.row.Stops {
-			a.row.Stops = true
-			a.row.Plan = planForLateAgents(r.row.Plan)
-		} else if t.hasLevel(LevelEvidence) && r.row.Plan.Expiry > api.DefaultExpiry {
-			// A long expiry is kept, because machines that get the version later may also have to wait for a monthly
-			// data cap.
-			a.row.Plan.Expiry = r.row.Plan.Expiry
-		}
-		if a.isPatchSet() && t.hasLevel(LevelBlocks) {
+		if a.isPatchSet() {
 			a.set = x.patchSetOf(&r.row)
 			a.row.Scope = t.by.Scope
 		}
@@ -266,9 +240,6 @@ func (t *tx) assignWave(r *activeRollout, wave *roaring.Bitmap) {
 	a.reached = roaring.Or(a.reached, wave)
 	if r.wave == len(r.waves) && !r.row.isOnlyForMembers() {
 		a.row.Open = true
-		if !a.row.Stops {
-			a.reached = roaring.New()
-		}
 		t.deleteSupersededAssignments(a)
 	}
 	t.putAssignment(a)
@@ -286,20 +257,14 @@ func planForLateAgents(plan api.Plan) api.Plan {
 	return plan
 }
 
-// newAssignment returns a new assignment, the lasting record of which version a rollout's agents should have. Its Plan
-// is a reduced copy of the rollout's plan. Machines that get the version later use that copy only while the cluster's
-// log level is below LevelStops (older versions).
+// newAssignment returns a new assignment, the lasting record of which version a rollout's agents should have.
 func newAssignment(r *rolloutRow) *assignment {
 	a := &assignment{}
 	_ = a.decodeBitmaps() // cannot fail: the row is empty, so this only creates empty bitmaps
 	a.row = assignmentRow{
 		Artifact: r.Artifact, Version: r.Version, Rollout: r.ID, Index: r.Index, Selector: r.Selector,
 		CorrelationID: r.CorrelationID, CreatedBy: r.CreatedBy, OfAgent: r.Assigns,
-		Plan: api.Plan{
-			Windows: r.Plan.Windows, Gates: r.Plan.Gates, Retries: r.Plan.Retries, Timeout: r.Plan.Timeout,
-			FetchAhead: r.Plan.FetchAhead, FetchWindows: r.Plan.FetchWindows, PerSite: r.Plan.PerSite, PerLabel: r.Plan.PerLabel,
-			OverrideHoldsAfter: r.Plan.OverrideHoldsAfter,
-		},
+		Plan: planForLateAgents(r.Plan), Stops: true,
 	}
 	return a
 }
@@ -315,7 +280,7 @@ func (t *tx) deleteSupersededAssignments(by *assignment) {
 		}
 		if (a.isPatchSet() && t.isOldSet(a, by)) || (!a.isPatchSet() && kept >= keptAssignments) {
 			t.deleteAssignment(a)
-		} else if !a.row.Stops || (a.row.Stop == nil && !a.isFullyRolledBack()) {
+		} else if a.row.Stop == nil && !a.isFullyRolledBack() {
 			kept++
 		}
 	}
@@ -341,8 +306,6 @@ func (t *tx) stopAssigning(r *activeRollout) {
 		// The agents of an aborted follow-up are excluded. Otherwise their next polls would create another follow-up.
 		a.excluded = roaring.FastOr(a.excluded, r.pending, r.retries, r.open)
 		t.putAssignment(a)
-	} else if !a.row.Stops {
-		t.limitToSucceeded(a, r)
 	}
 }
 
@@ -365,20 +328,13 @@ func (t *tx) updateAssignmentAfter(c *command, row *executionRow) {
 	case isSuccess(row.State):
 		changed = a.failed.CheckedRemove(c.ordinal)
 		changed = a.excluded.CheckedRemove(c.ordinal) || changed
-		if !a.row.Open || a.row.Stops {
-			// The agent is added again, because an abort may have removed it while its command was running.
-			changed = a.reached.CheckedAdd(c.ordinal) || changed
-		}
+		// The agent is added again, because an abort may have removed it while its command was running.
+		changed = a.reached.CheckedAdd(c.ordinal) || changed
 	case row.State == api.StateCancelled && row.Unselected: // if the agent matches the selector again later, it is treated like a new machine
 		changed = a.reached.CheckedRemove(c.ordinal)
-	case row.State == api.StateCancelled && row.ReplacedBy != "" && !a.row.Stops:
-		// A newer version has replaced the command. The agent is not excluded, so that it gets this version if the
-		// newer one is aborted. But if some waves of this version have not opened, the agent no longer counts as
-		// reached.
-		changed = !a.row.Open && a.reached.CheckedRemove(c.ordinal)
 	case row.State == api.StateCancelled:
 		changed = a.excluded.CheckedAdd(c.ordinal)
-	case row.isPermanentFailure(), t.timedOutBehindFailure(c, row):
+	case row.isPermanentFailure():
 		changed = a.failed.CheckedAdd(c.ordinal)
 		if changed {
 			t.countLate(c, true)
@@ -403,11 +359,7 @@ func (x *executionRow) isPermanentFailure() bool {
 // Results from the agent's previous machine do not count.
 func (t *tx) forgetResults(ordinal uint32) {
 	for _, a := range t.machine.index.assignments {
-		results := []*roaring.Bitmap{a.excluded, a.failed, a.kept, a.done, a.overlaid, a.noted, a.skipped, a.lost}
-		if a.row.Stops {
-			results = append(results, a.reached)
-		}
-		for _, agents := range results {
+		for _, agents := range []*roaring.Bitmap{a.reached, a.excluded, a.failed, a.kept, a.done, a.noted, a.skipped, a.lost} {
 			if agents.Contains(ordinal) {
 				agents.Remove(ordinal)
 				t.putAssignment(a)
@@ -423,7 +375,7 @@ func (t *tx) forgetResults(ordinal uint32) {
 // forgetSuccess records that a machine no longer has the version that a rollout installed. It does nothing unless the
 // rollout had succeeded on that machine.
 func (t *tx) forgetSuccess(r *activeRollout, ordinal uint32) {
-	if !r.row.Stops || !r.succeeded.Contains(ordinal) {
+	if !r.succeeded.Contains(ordinal) {
 		return
 	}
 	if r.soaking.Contains(ordinal) {
@@ -440,7 +392,7 @@ func (t *tx) forgetSuccess(r *activeRollout, ordinal uint32) {
 // record of a rollout's version) that has the same version.
 func (t *tx) markInstalled(r *rolloutRow, agents *roaring.Bitmap) {
 	for _, a := range t.machine.index.assignments {
-		if a.row.Stops && a.installedBy(r) && !agents.IsEmpty() {
+		if a.installedBy(r) && !agents.IsEmpty() {
 			a.done = roaring.Or(a.done, agents)
 			t.putAssignment(a)
 		}

@@ -10,16 +10,11 @@ import (
 	"redflag/api"
 )
 
-// held returns a town whose cluster uses assignments, with version 1.0.0 and 2.0.0 of app.
+// held returns a town with version 1.0.0 and 2.0.0 of app.
 func held(tb testing.TB, n int) *rig {
 	tb.Helper()
-	return heldAt(tb, Level, n)
-}
-
-func heldAt(tb testing.TB, level, n int) *rig {
-	tb.Helper()
 	r := town(tb, n)
-	r.must(firstNode, announce("n1", level), artifact("app", "2.0.0", 2))
+	r.must(firstNode, announce("n1", Level), artifact("app", "2.0.0", 2))
 	return r
 }
 
@@ -239,38 +234,4 @@ func TestWavesOpenInTheSameOrderEverywhere(t *testing.T) {
 	for range 20 {
 		require.Equal(t, want, hash())
 	}
-}
-
-// Nothing is assigned before all nodes know how.
-func TestAssignmentsWaitForTheClustersLevel(t *testing.T) {
-	r := town(t, 1)
-	r.must(rollout("r1", api.Selector{All: true}))
-	r.finishes("r1", 0, api.StateSucceeded, "")
-	require.Equal(t, "nothing", r.desired(0, ""))
-}
-
-// A rollout that an earlier version of the cluster has created goes on after the upgrade, and
-// ends. From its next wave on it assigns its version.
-func TestRolloutOfAnEarlierVersionEnds(t *testing.T) {
-	r := town(t, 4)
-	r.must(planned(rollout("r1", api.Selector{All: true}), api.Plan{Waves: []api.Wave{{Agents: 1}}}),
-		planned(rollout("dynamic", api.Selector{All: true}), api.Plan{Dynamic: true, Expiry: api.Duration(time.Hour)}))
-	require.Equal(t, "nothing", r.desired(0, ""))
-	r.must(firstNode, announce("n1", Level))
-	r.reopened()
-	r.ends(0, api.StateSucceeded)
-	require.Contains(t, r.desired(3, ""), "1.0.0 by r1")
-	for i := range 4 {
-		if i > 0 {
-			r.ends(i, api.StateSucceeded)
-		}
-		r.finishes("dynamic", i, api.StateSucceeded, "")
-	}
-	require.Equal(t, api.RolloutDone, r.rolloutState("r1"))
-	require.Equal(t, api.RolloutRunning, r.rolloutState("dynamic"), "more agents may join")
-	r.must(enrol(agentName(4), "eu", "t1", nil))
-	r.finishes("dynamic", 4, api.StateSucceeded, "")
-	r.wait(time.Hour)
-	require.Equal(t, api.RolloutDone, r.rolloutState("dynamic"))
-	r.reopened()
 }

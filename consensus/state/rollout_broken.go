@@ -150,7 +150,7 @@ func (t *tx) updateBroken(c *command, before, row *executionRow) {
 		d.Lost = row.Evidence.Concern == api.ConcernLost
 		d.Rollback = c.rollout.Kind == api.KindRollback
 	}
-	if t.hasLevel(LevelBlocks) && c.rollout.assignsVersion() && row.leavesUnhealthy() {
+	if c.rollout.assignsVersion() && row.leavesUnhealthy() {
 		d.Unhealthy = true
 	}
 	if len(d.Groups) > 0 || d.Unhealthy {

@@ -61,10 +61,8 @@ func (e ChangeRollout) change(t *tx) *api.Error {
 		return e.alreadyHalted()
 	case e.Action == api.RolloutResume && a.state != api.RolloutRunning:
 		t.resume(a, t.progressOf(e.ID))
-	case e.Action == api.RolloutResume && a.row.Stops:
-		t.reopenSites(a.row.Artifact, a.row.Selector, &a.row.Plan, a)
 	case e.Action == api.RolloutResume:
-		t.freeTurnsOfFailed(a)
+		t.reopenSites(a.row.Artifact, a.row.Selector, &a.row.Plan, a)
 	}
 	return nil
 }
@@ -128,7 +126,7 @@ func (t *tx) resume(a *activeRollout, p *progressRow) {
 		t.extendTimeoutForLostResult(a, ordinal)
 	}
 	halted := a.state == api.RolloutHalted
-	if a.row.Stops && (halted || p.Halt != nil) {
+	if halted || p.Halt != nil {
 		p.Accepted = p.Wave
 	}
 	t.setState(a, p, api.RolloutRunning, "")
@@ -136,7 +134,7 @@ func (t *tx) resume(a *activeRollout, p *progressRow) {
 		return
 	}
 	t.forgetFailures(p)
-	if p.Wave < len(a.waves) && a.hasNoWorkingAgents() && p.Evidence.Soaking == 0 && (!a.row.Stops || a.row.closedAt().IsZero()) {
+	if p.Wave < len(a.waves) && a.hasNoWorkingAgents() && p.Evidence.Soaking == 0 && a.row.closedAt().IsZero() {
 		t.openNextWave(a, p)
 	}
 }

@@ -10,8 +10,6 @@ import (
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"redflag/api"
-	"redflag/internal/wire/protocol"
-	"redflag/internal/wire/waits"
 )
 
 // CreateRollout creates a rollout to the agents that match Selector. Repeating it
@@ -40,46 +38,6 @@ type CreateRollout struct {
 	Reason string `cbor:"13,keyasint,omitempty"`
 }
 
-// level returns the log level that all nodes must support before this log entry may be proposed. The level depends
-// on which fields are set.
-func (e CreateRollout) level() int {
-	if e.plan().IgnoreWindows {
-		return protocol.LevelIgnoreWindows
-	}
-	if e.plan().DownloadEarly {
-		return protocol.LevelEarlyDownloads
-	}
-	if e.Reason != "" {
-		return LevelAccess
-	}
-	if p := e.plan(); e.Renews || p.NoTurns || waits.HasNewWindows(p.Windows) || waits.HasNewWindows(p.FetchWindows) {
-		return LevelStops
-	}
-	if needsLevelEvidence(e.plan()) {
-		return LevelEvidence
-	}
-	if e.Kind == api.KindRehearsePatches {
-		return levelPatches
-	}
-	if plan := e.plan(); e.Selector.HasAlternatives() || plan.HasAlternatives() {
-		return levelAlternatives
-	}
-	if e.Kind == api.KindPrefetchImage || e.Kind == api.KindPrefetchPatches {
-		return levelImages
-	}
-	if plan := e.plan(); plan.HasLabelWaves() || e.retriesRollout() {
-		return levelAssignments
-	}
-	return 1
-}
-
-// needsLevelEvidence reports whether a plan uses a feature that older nodes, which do not support the log level
-// LevelEvidence, would ignore.
-func needsLevelEvidence(p api.Plan) bool {
-	monthly := slices.ContainsFunc(p.Windows, func(w api.Window) bool { return w.Week != 0 })
-	return monthly || p.Soak != 0 || p.FetchAhead || p.KeepEarlier || p.Urgent || p.TakesTurns() || p.OverrideHoldsAfter != 0
-}
-
 func (e CreateRollout) retriesRollout() bool { return isRolloutID(e.RetryOf) }
 
 // isRolloutID reports whether the value of a RetryOf field is the ID of a rollout. The field can also be empty, or hold
@@ -94,9 +52,6 @@ func (CreateRollout) entryType() EntryType { return TypeCreateRollout }
 func (e CreateRollout) apply(t *tx) []*api.Error { return singleResult(e.create(t)) }
 
 func (e CreateRollout) create(t *tx) *api.Error {
-	if !t.hasLevel(LevelAccess) {
-		e.Reason = ""
-	}
 	if err := e.validate(); err != nil {
 		return err
 	}
@@ -123,19 +78,16 @@ func (e CreateRollout) create(t *tx) *api.Error {
 	if err := e.dropOtherReleases(t, members); err != nil {
 		return err
 	}
-	if t.hasLevel(LevelStops) && e.retriesRollout() && !t.narrowRetry(e.RetryOf, members) {
+	if e.retriesRollout() && !t.narrowRetry(e.RetryOf, members) {
 		return api.Errorf(api.CodeConflict, "rollout %s has failed on no agent that a retry may change: the others never began, or no longer match", e.RetryOf).
 			WithHint("resume it, or create a new rollout, which has waves again")
 	}
-	switch {
-	case members.IsEmpty() && e.RollbackOf != "" && !t.hasLevel(levelRollbacks):
-		return api.Errorf(api.CodeConflict, "no agent is left on which rollout %s succeeded", e.RollbackOf)
-	case members.IsEmpty() && e.RollbackOf == "" && !e.plan().Dynamic:
+	if members.IsEmpty() && e.RollbackOf == "" && !e.plan().Dynamic {
 		return api.Errorf(api.CodeInvalid, "no agent matches %q", e.Selector.String()).
 			WithHint("redflag agents shows their regions and labels")
 	}
 	row := e.row(t, int(members.GetCardinality()))
-	if row.Kind == api.KindRollback && t.hasLevel(levelRollbacks) {
+	if row.Kind == api.KindRollback {
 		row.PerAgent = true
 		row.Undoes = e.versionToUndo(t)
 	}
@@ -146,12 +98,7 @@ func (e CreateRollout) create(t *tx) *api.Error {
 		row.Steps = t.machine.index.regionSteps(&row.Plan, members)
 	}
 	e.linkRetryToOriginal(t, &row)
-	if row.Kind == api.KindRollback && !t.hasLevel(levelRollbacks) {
-		t.rollBackAssignments(&row, members)
-	}
-	if row.Stops {
-		t.inheritPlan(&row, members)
-	}
+	t.inheritPlan(&row, members)
 	if undone := t.machine.index.installAssignmentOf(&rolloutRow{ID: row.RollbackOf, Kind: api.KindInstall}); undone != nil && (members.IsEmpty() || !t.machine.index.isOnlyVersion(undone)) {
 		t.blockEndedSet(undone, api.BlockRolledBack, t.by.Scope, t.index)
 		t.abortAssignment(undone, true)
@@ -270,7 +217,7 @@ func (e CreateRollout) resolveMembers(t *tx) (*roaring.Bitmap, *api.Error) {
 	if !t.get(idKey(keyRollout, id), &of) {
 		return nil, api.Errorf(api.CodeNotFound, "rollout %.128q is not known", id)
 	}
-	if e.RollbackOf != "" && (!t.machine.CanRollBack(of.Kind) || of.Artifact != e.Artifact) {
+	if e.RollbackOf != "" && (!CanRollBack(of.Kind) || of.Artifact != e.Artifact) {
 		return nil, api.Errorf(api.CodeConflict, "rollout %s did not install %s", of.ID, e.Artifact)
 	}
 	named, err := decodeBitmap(e.Members)
@@ -278,7 +225,7 @@ func (e CreateRollout) resolveMembers(t *tx) (*roaring.Bitmap, *api.Error) {
 		return nil, api.Errorf(api.CodeInvalid, "the members of the rollout are malformed")
 	}
 	can := func() (*roaring.Bitmap, error) { return getMembers(t.batch, of.ID) }
-	if e.RollbackOf != "" && t.hasLevel(levelRollbacks) {
+	if e.RollbackOf != "" {
 		can = func() (*roaring.Bitmap, error) { return t.machine.index.agentsThatMayHave(t.batch, &of) }
 	}
 	members, err := can()
@@ -298,11 +245,11 @@ func (e CreateRollout) row(t *tx, agents int) rolloutRow {
 		ID: e.ID, Kind: e.Kind, Artifact: e.Artifact, Version: e.Version,
 		Selector: e.Selector, CorrelationID: e.CorrelationID, CreatedBy: e.CreatedBy,
 		CreatedAt: t.now, Index: t.index, Agents: agents,
-		Plan: e.plan(), RollbackOf: e.RollbackOf, RetryOf: e.RetryOf, Stops: t.hasLevel(LevelStops), Renews: e.Renews, Because: e.Reason,
+		Plan: e.plan(), RollbackOf: e.RollbackOf, RetryOf: e.RetryOf, Stops: true, Renews: e.Renews, Because: e.Reason,
 	}
-	row.Assigns = row.Kind == api.KindUpdateAgent && row.replacesOlderVersions() && t.hasLevel(LevelAgentUpdates)
+	row.Assigns = row.Kind == api.KindUpdateAgent && row.replacesOlderVersions()
 	row.ExpiresAt = t.now.Add(row.Plan.RolloutExpiry())
-	if overridesFreezes(row.Kind, &row.Plan) && t.hasLevel(levelScopes) {
+	if overridesFreezes(row.Kind, &row.Plan) {
 		row.UrgentWithin = t.by.Scope
 	}
 	return row
@@ -311,7 +258,7 @@ func (e CreateRollout) row(t *tx, agents int) rolloutRow {
 // matches reports whether row is the rollout that e creates.
 func (e CreateRollout) matches(row *rolloutRow) bool {
 	plan := e.plan()
-	if row.Stops {
+	if !row.endedBeforeStops() {
 		plan = withInheritedPlan(row, plan, &row.Plan)
 	}
 	return e.Kind == row.Kind && e.Artifact == row.Artifact && e.Version == row.Version && sameSelector(e.Selector, row.Selector) &&
@@ -423,4 +370,13 @@ func (t *tx) closeRollout(a *activeRollout, row rolloutRow) {
 	a.offline = roaring.New()
 	a.current = nil
 	a.clearWaiting()
+}
+
+// abortFollowUps aborts the follow-up rollouts that would install a rollout's version on more agents.
+func (t *tx) abortFollowUps(of string) {
+	for _, a := range slices.Clone(t.machine.index.active) {
+		if of != "" && a.row.FollowUpOf == of && a.row.assignsVersion() && !a.state.Ended() {
+			t.abortRollout(a, a.row)
+		}
+	}
 }

@@ -64,7 +64,7 @@ func (m *Machine) DesiredVersions(agentID string, installed []api.Installed, dif
 	}
 	var out []api.Desired
 	add := func(d api.Desired, a *assignment) {
-		if m.Level() < levelRollbacks || !m.index.explainRollback(&d, ordinal) {
+		if !m.index.explainRollback(&d, ordinal) {
 			if a == nil {
 				return
 			}
@@ -201,7 +201,7 @@ func (m *Machine) ReachedOnlyOtherArchitectures(rolloutID, arch string) bool {
 	}
 	reached.And(m.index.all)
 	for it := reached.Iterator(); it.HasNext(); {
-		// Agents of early versions enrolled without this label, so their architecture is not known.
+		// An agent may have enrolled without this label. Its architecture is then not known.
 		if m.index.rows[it.Next()].Agent.Labels[api.LabelArch] != "" {
 			return true
 		}

@@ -165,15 +165,14 @@ func setMembership(set *roaring.Bitmap, ordinal uint32, member bool) {
 // a change. If such an agent stops polling, the change may have broken its machine.
 func (a *activeRollout) agentsThatMustPoll() *roaring.Bitmap {
 	switch {
-	case !a.row.CancelledAt.IsZero() && (!a.row.Stops || !a.row.Plan.TakesTurns()):
+	case !a.row.CancelledAt.IsZero() && !a.row.Plan.TakesTurns():
 		// Agents are not watched after an abort. The exception is a rollout with a concurrency limit, whose agents keep
 		// their slots.
 		return roaring.New()
 	case !a.row.closedAt().IsZero():
 		return roaring.And(a.begun, a.open)
 	}
-	// Offline agents are left out. An agent that has begun can be marked offline only while the cluster's log level
-	// is below LevelEvidence (older versions).
+	// Offline agents are left out. Only migrated rows can mark an agent as offline after it has begun.
 	return roaring.Or(roaring.AndNot(a.begun, a.offline), a.soaking)
 }
 
@@ -181,7 +180,7 @@ func (a *activeRollout) agentsThatMustPoll() *roaring.Bitmap {
 // success. In the last of several waves, the agent is observed only if a concurrency limit makes other machines wait
 // for it.
 func (a *activeRollout) needsSoak() bool {
-	awaited := a.wave < len(a.waves) || len(a.waves) == 1 || (a.row.Stops && a.row.Plan.TakesTurns())
+	awaited := a.wave < len(a.waves) || len(a.waves) == 1 || a.row.Plan.TakesTurns()
 	return a.row.Plan.Soak > 0 && a.row.closedAt().IsZero() && awaited
 }
 
@@ -211,7 +210,7 @@ func (t *tx) finalizeEvidence(c *command, row *executionRow) {
 	switch {
 	case row.State == api.StateTimedOut && row.Evidence.isSilent():
 		row.Evidence.Concern = api.ConcernLost
-	case row.State == api.StateTimedOut && c.rollout.Stops: // a retry needs to know whether the machine had begun
+	case row.State == api.StateTimedOut: // a retry needs to know whether the machine had begun
 		row.Evidence = evidence{Began: c.active.begun.Contains(c.ordinal)}
 	case !isSuccess(row.State): // a failed or cancelled command needs no evidence
 		row.Evidence = evidence{}
@@ -246,10 +245,8 @@ func (t *tx) countEvidence(c *command, p *progressRow, row *executionRow) {
 	case row.Evidence.Untried:
 		c.active.excludeFromWave(p)
 	}
-	if c.rollout.Stops {
-		t.updateBroken(c, before, row)
-		t.countLateEvidence(c, before, row)
-	}
+	t.updateBroken(c, before, row)
+	t.countLateEvidence(c, before, row)
 	if was, is := before.Evidence.Concern, row.Evidence.Concern; was != is {
 		if was != "" {
 			t.delete(concernKey(c, was))

@@ -50,7 +50,7 @@ func (m *Machine) AddCommandTerms(c *api.Command) {
 		Turn: plan.TakesTurns(), Timeout: api.Duration(plan.CommandTimeout()), End: a.row.latestDeadline(),
 		AloneUntil:         slices.MinFunc([]time.Time{c.Deadline, a.row.ExpiresAt}, time.Time.Compare),
 		IgnoreWindowsUntil: a.row.planWithOverrideEnd().IgnoreWindowsUntil,
-		SkipsEmpty:         a.row.installsPatchSet() && m.Level() >= LevelBlocks,
+		SkipsEmpty:         a.row.installsPatchSet(),
 	}
 	if plan.OverrideHoldsAfter > 0 {
 		c.Terms.HoldsEnd = a.row.CreatedAt.Add(time.Duration(plan.OverrideHoldsAfter))
@@ -61,7 +61,7 @@ func (m *Machine) AddCommandTerms(c *api.Command) {
 type Soak struct {
 	Command api.Command
 	Until   time.Time
-	// Checked means that the agent runs health checks during the soak. Agents of earlier versions only poll.
+	// Checked means that the agent runs health checks during the soak. Otherwise it only polls.
 	Checked bool
 }
 

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -343,28 +342,16 @@ func TestLateAgentOfAnEarlierWaveProvesNothing(t *testing.T) {
 	require.Equal(t, []any{2, api.WaveCounts{Agents: 1}}, []any{got.Wave, got.OpenWave})
 }
 
-// Released clusters have such entries in their logs.
-func TestBelowLevel10(t *testing.T) {
-	r := town(t, 4)
-	r.must(firstNode, announce("n1", 9), planned(version("r1", "1.0.0"), api.Plan{Waves: []api.Wave{{Agents: 1}}}))
-	canary := r.due(4)[0]
-	r.must(lease(agentName(canary), "r1:"+agentName(canary)))
-	require.Equal(t, 2, r.after(0, 4, canary).Released)
-	require.Equal(t, LevelEvidence, LevelOfBody(planned(version("r2", "1.0.0"), api.Plan{Soak: 1})))
-}
-
 func TestReasonsAreKeptWhole(t *testing.T) {
 	long := strings.Repeat("x", 1000)
-	for level, want := range map[int]string{9: "256 128", 10: "1000 1000"} {
-		r := town(t, 1)
-		r.must(firstNode, announce("n1", level), planned(version("r1", "1.0.0"), api.Plan{Retries: api.DefaultRetries()}))
-		failed := says("p1", "r1:"+agentName(0), api.StateFailed)
-		failed.Failure, failed.Inventory = &api.Failure{Class: api.ErrorInstall, Message: long}, &api.Inventory{At: epoch, Reboot: long}
-		r.must(lease(agentName(0), failed.CommandID), report(agentName(0), failed))
-		c, _ := r.Command(failed.CommandID)
-		inv, _ := r.Inventory(agentName(0))
-		require.Equal(t, want, fmt.Sprint(len(c.Failure.Message), len(inv.Reboot)))
-	}
+	r := town(t, 1)
+	r.must(planned(version("r1", "1.0.0"), api.Plan{Retries: api.DefaultRetries()}))
+	failed := says("p1", "r1:"+agentName(0), api.StateFailed)
+	failed.Failure, failed.Inventory = &api.Failure{Class: api.ErrorInstall, Message: long}, &api.Inventory{At: epoch, Reboot: long}
+	r.must(lease(agentName(0), failed.CommandID), report(agentName(0), failed))
+	c, _ := r.Command(failed.CommandID)
+	inv, _ := r.Inventory(agentName(0))
+	require.Equal(t, []string{long, long}, []string{c.Failure.Message, inv.Reboot})
 }
 
 var canaryLabel = map[string]string{"ring": "canary"}

@@ -142,8 +142,8 @@ func (t *tx) putExecution(c *command, row executionRow) {
 	}
 	t.countEvidence(c, p, &row)
 	p.moveCount(c.region, c.rollout.stateOf(c.row), row.State)
-	p.Regions[c.region].Transfer.Sub(t.countedTransfer(c.row))
-	p.Regions[c.region].Transfer.Add(t.countedTransfer(&row))
+	p.Regions[c.region].Transfer.Sub(countedTransfer(c.row))
+	p.Regions[c.region].Transfer.Add(countedTransfer(&row))
 	t.moveDeadline(c, &row)
 	if row.State.Terminal() {
 		row.End = t.index
@@ -177,23 +177,15 @@ func (t *tx) moveDeadline(c *command, row *executionRow) {
 }
 
 // countedTransfer returns the bytes that a command contributes to the totals. row may be nil.
-func (t *tx) countedTransfer(row *executionRow) (x api.Transfer) {
+func countedTransfer(row *executionRow) (x api.Transfer) {
 	if row == nil || row.Transfer == nil {
 		return x
 	}
 	x = *row.Transfer
-	x.FromFallback = 0
-	x.Saved = 0
-	if t.hasLevel(levelTotals) {
-		x.Add(fallbackAndSavedBytes(row.Transfer))
-	}
+	// checkTransfer does not check these two counts.
+	x.FromFallback = min(max(x.FromFallback, 0), maxTransfer)
+	x.Saved = min(max(x.Saved, 0), maxTransfer)
 	return x
-}
-
-// fallbackAndSavedBytes returns the byte counts that are added to the totals only once the cluster has reached the log level
-// levelTotals. The counts are clamped here, because checkTransfer does not check them.
-func fallbackAndSavedBytes(x *api.Transfer) api.Transfer {
-	return api.Transfer{FromFallback: min(max(x.FromFallback, 0), maxTransfer), Saved: min(max(x.Saved, 0), maxTransfer)}
 }
 
 // isUnsent reports whether the command belongs to an active rollout and has no row yet. It only reads memory.

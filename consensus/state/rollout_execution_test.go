@@ -40,27 +40,3 @@ func TestTotalsHaveEveryCount(t *testing.T) {
 	require.Equal(t, api.NoDelta{NoBase: 3, Failed: 1 << 20}, got.NoDelta)
 	require.Equal(t, []int64{130 + maxTransfer, 14}, []int64{got.FromFallback, got.Saved}, "no agent can make a sum overflow")
 }
-
-// Nodes of earlier versions leave HTTPS bytes out of the totals, so all nodes do until the last one is upgraded.
-func TestTotalsDuringAnUpgrade(t *testing.T) {
-	r := fleet(t)
-	r.must(firstNode, announce("n1", levelTotals-1), lease("a1", "r1:a1"), lease("a4", "r1:a4"))
-	r.transferred("a1", api.StateSucceeded, api.Transfer{Done: 100, FromFallback: 100})
-	require.Equal(t, api.Transfer{Done: 140}, r.transferred("a4", api.StateRunning, api.Transfer{Done: 40, FromFallback: 40, NoDelta: api.NoDelta{NoBase: 3}}))
-
-	before, _ := r.Rollout("r1")
-	r.must(announce("n1", Level))
-	after, _ := r.Rollout("r1")
-	require.Equal(t, before.MovedAt, after.MovedAt, "a stalled rollout stays stalled")
-	require.Equal(t, api.Transfer{Done: 200, FromFallback: 200}, r.transferred("a4", api.StateSucceeded, api.Transfer{Done: 100, FromFallback: 100}))
-	r.reopened()
-}
-
-// A node of b90709c drops the count that it does not know, so all nodes do until the last one is upgraded.
-func TestNewReasonDuringAnUpgrade(t *testing.T) {
-	r, reported := fleet(t), api.Transfer{NoDelta: api.NoDelta{NoBase: 3, Compressor: 2}}
-	r.must(firstNode, announce("n1", levelCompressor-1), lease("a1", "r1:a1"), lease("a4", "r1:a4"))
-	require.Equal(t, api.NoDelta{NoBase: 3}, r.transferred("a1", api.StateSucceeded, reported).NoDelta)
-	r.must(announce("n1", Level))
-	require.Equal(t, api.NoDelta{NoBase: 6, Compressor: 2}, r.transferred("a4", api.StateSucceeded, reported).NoDelta)
-}

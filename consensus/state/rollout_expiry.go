@@ -37,7 +37,7 @@ func (t *tx) expirePosition(p position) {
 	if a == nil || t.err != nil {
 		return
 	}
-	if p.whole && t.hasLevel(LevelBlocks) && t.now.Before(a.row.ExpiresAt) {
+	if p.whole && t.now.Before(a.row.ExpiresAt) {
 		// The rollout has not expired: this deadline only ends the wait for offline test machines (canaries). Loading
 		// the progress makes the commit of this entry evaluate the wave again.
 		t.progressOf(p.rollout)
@@ -61,9 +61,6 @@ func (t *tx) expirePosition(p position) {
 	ended.State = api.StateTimedOut
 	ended.EndedAt = t.now
 	ended.Failure = &api.Failure{Class: api.ErrorDeadline}
-	if !t.hasLevel(levelCodes) {
-		ended.Failure.Message = oldTimeoutMessage(c.row.State)
-	}
 	t.putExecution(c, ended)
 }
 
@@ -79,9 +76,9 @@ func (t *tx) expireRollout(a *activeRollout) {
 	}
 	row := a.row
 	row.ExpiredAt = t.now
-	row.ExpiredStopped = row.Stops && a.stopMessage() != ""
+	row.ExpiredStopped = a.stopMessage() != ""
 	p := t.progressOf(row.ID)
-	if t.hasLevel(LevelEvidence) && row.Kind.ChangesMachine() && a.isWaveRefilled(p) {
+	if row.Kind.ChangesMachine() && a.isWaveRefilled(p) {
 		t.endReplacedCommands(a)
 	}
 	if !a.displaced.IsEmpty() {
@@ -93,9 +90,6 @@ func (t *tx) expireRollout(a *activeRollout) {
 		t.expirePosition(position{rollout: row.ID, ordinal: ordinal})
 	}
 	rest := roaring.FastOr(a.pending, a.waiting, a.retries)
-	if !row.Stops {
-		rest.AndNot(t.preventFollowUps(a))
-	}
 	t.noteAbsentAtExpiry(a, p)
 	p.endPending(api.StateTimedOut)
 	switch {

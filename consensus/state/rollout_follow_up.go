@@ -22,18 +22,6 @@ type FollowUp struct {
 	Rollout string `cbor:"4,keyasint,omitempty"`
 }
 
-// level returns the log level that all nodes must support before this log entry may be proposed. The level depends
-// on which fields are set.
-func (e FollowUp) level() int {
-	if e.Rollout != "" {
-		return LevelStops
-	}
-	if e.Undoes != "" {
-		return levelRollbacks
-	}
-	return levelAssignments
-}
-
 func (FollowUp) entryType() EntryType { return TypeFollowUp }
 
 func (e FollowUp) apply(t *tx) []*api.Error { return singleResult(e.addAgentToFollowUp(t)) }
@@ -70,7 +58,7 @@ func (e FollowUp) addAgentToFollowUp(t *tx) *api.Error {
 	if r == nil || r.row.assignsVersion() != (kind == api.KindInstall) || r.state != api.RolloutRunning || !r.row.closedAt().IsZero() || t.isMemberOf(r, ordinal) {
 		r = t.createFollowUp(a, kind)
 	}
-	if a.row.Stops && kind == api.KindInstall && a.reached.CheckedAdd(ordinal) {
+	if kind == api.KindInstall && a.reached.CheckedAdd(ordinal) {
 		t.putAssignment(a)
 	}
 	if t.err == nil {
@@ -101,7 +89,7 @@ func (x *index) conflictingRollout(ordinal uint32, a *assignment) *activeRollout
 		if x.isUndone(r, ordinal) && !r.begun.Contains(ordinal) {
 			continue
 		}
-		passes := a.row.Stops && r.row.Version != a.row.Version && (a.isPatchSet() || x.decisionIndex(&r.row) < a.row.Index)
+		passes := r.row.Version != a.row.Version && (a.isPatchSet() || x.decisionIndex(&r.row) < a.row.Index)
 		if r.row.Kind == api.KindRollback || (r.row.assignsVersion() && !passes) {
 			return r
 		}
@@ -121,7 +109,7 @@ func (t *tx) createFollowUp(a *assignment, kind api.Kind) *activeRollout {
 	row := rolloutRow{
 		ID: id, Kind: kind, Artifact: a.row.Artifact, Version: a.row.Version, Selector: a.row.Selector,
 		CorrelationID: a.row.CorrelationID, CreatedBy: a.row.CreatedBy, CreatedAt: t.now, Index: t.index,
-		Plan: a.row.Plan, FollowUpOf: a.row.Rollout, Stops: a.row.Stops, Renews: a.row.Stops && kind == api.KindInstall,
+		Plan: a.row.Plan, FollowUpOf: a.row.Rollout, Stops: true, Renews: kind == api.KindInstall,
 	}
 	if kind == api.KindRollback {
 		row.Version = ""

@@ -91,7 +91,7 @@ func (m *Machine) remainingWorkLocked(a *activeRollout) RemainingWork {
 func (m *Machine) displacedOfLocked(a *activeRollout) *roaring.Bitmap {
 	set := roaring.New()
 	p := progressRow{}
-	if !a.offline.IsEmpty() && m.Level() >= LevelEvidence && m.readLocked(idKey(keyProgress, a.row.ID), &p) {
+	if !a.offline.IsEmpty() && m.readLocked(idKey(keyProgress, a.row.ID), &p) {
 		for it := roaring.And(a.offline, a.unfinishedSet()).Iterator(); it.HasNext(); {
 			ordinal := it.Next()
 			setMembership(set, ordinal, m.hasLostPlace(a, ordinal, &p))

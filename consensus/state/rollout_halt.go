@@ -30,14 +30,13 @@ const (
 
 const (
 	textFailed       = "wave %d: %d of %d finished agents failed, more than %d %%"
-	textFailedOld    = "wave %d: %d of %d ended agents failed, more than %d %%" // older versions (before levelHaltWords)
 	textUnsuccessful = "wave %d ended with %d of %d agents succeeded, %d %% are needed"
 	textLate         = "%d of %d late machines failed within a week, more than %d %%"
 	textUntried      = "wave %d has proved nothing, because none of its machines runs the change; start again with other canaries, or resume to go on without proof"
 	textReplaced     = "replaced by %s before it was proved; to resume would go on without proof"
 )
 
-func (h *haltRow) format(failed string) string {
+func (h *haltRow) text() string {
 	switch h.Cause {
 	case haltLate:
 		return fmt.Sprintf(textLate, h.Agents, h.Of, h.Percent)
@@ -46,16 +45,16 @@ func (h *haltRow) format(failed string) string {
 	case haltReplaced:
 		return fmt.Sprintf(textReplaced, h.By)
 	case haltUnsuccessful:
-		failed = textUnsuccessful
+		return fmt.Sprintf(textUnsuccessful, h.Wave, h.Agents, h.Of, h.Percent)
 	case haltFailed:
 	}
-	return fmt.Sprintf(failed, h.Wave, h.Agents, h.Of, h.Percent)
+	return fmt.Sprintf(textFailed, h.Wave, h.Agents, h.Of, h.Percent)
 }
 
 // reason returns why a rollout is paused or halted, as text.
 func (p *progressRow) reason() string {
 	if p.Halt != nil {
-		return p.Halt.format(textFailed)
+		return p.Halt.text()
 	}
 	return p.Reason
 }
@@ -70,7 +69,6 @@ func causeOf(state api.RolloutState, reason string, halt *haltRow) api.RolloutCa
 	case state != api.RolloutPaused:
 		return ""
 	case halt != nil, strings.HasSuffix(reason, replacedWave):
-		// Rollouts that older versions paused have no halt row, so the text of the reason is checked too.
 		return api.RolloutReplaced
 	case reason == restoreReason:
 		return api.RolloutRestored
@@ -78,15 +76,7 @@ func causeOf(state api.RolloutState, reason string, halt *haltRow) api.RolloutCa
 	return api.RolloutByOperator
 }
 
-// haltRollout stops a rollout automatically, and stores the reason. The reason is stored as text instead of a code
-// while the cluster's log level is below levelCodes (older versions).
-func (t *tx) haltRollout(a *activeRollout, p *progressRow, why haltRow) {
-	switch {
-	case t.hasLevel(levelCodes) || a.row.Stops:
-		t.stopRollout(a, stopRow{State: api.RolloutHalted, Halt: &why})
-	case t.hasLevel(levelHaltWords):
-		t.setState(a, p, api.RolloutHalted, why.format(textFailed))
-	default:
-		t.setState(a, p, api.RolloutHalted, why.format(textFailedOld))
-	}
+// haltRollout stops a rollout automatically, and stores the reason.
+func (t *tx) haltRollout(a *activeRollout, why haltRow) {
+	t.stopRollout(a, stopRow{State: api.RolloutHalted, Halt: &why})
 }

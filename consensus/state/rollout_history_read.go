@@ -87,7 +87,7 @@ func (m *Machine) membersIn(rolloutID string, want func(api.State) bool) (member
 		return nil, 0, err
 	}
 	defer func() { m.fail(it.Close()) }()
-	set, err := row.membersIn(it.Iterator, rest, m.Level(), want)
+	set, err := row.membersIn(it.Iterator, rest, want)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -119,12 +119,8 @@ func (m *Machine) executions(rolloutID string) (*rows, *rolloutRow, *roaring.Bit
 
 // membersIn returns the agents in members whose command is in a state for which want returns true. The parameter it
 // must be an iterator over the rows of the rollout's commands.
-func (r *rolloutRow) membersIn(it *pebble.Iterator, members *roaring.Bitmap, level int, want func(api.State) bool) (*roaring.Bitmap, error) {
+func (r *rolloutRow) membersIn(it *pebble.Iterator, members *roaring.Bitmap, want func(api.State) bool) (*roaring.Bitmap, error) {
 	set := roaring.New()
-	result := r.effectiveState
-	if level < LevelStops {
-		result = r.stateOf
-	}
 	if want(r.stateOf(nil)) {
 		// Agents whose command has no row match too. The loop below corrects the set for the agents that have a row.
 		set.Or(members)
@@ -134,7 +130,7 @@ func (r *rolloutRow) membersIn(it *pebble.Iterator, members *roaring.Bitmap, lev
 		if err := unmarshal(it.Value(), &x); err != nil {
 			return nil, err
 		}
-		if want(result(&x)) {
+		if want(r.effectiveState(&x)) {
 			set.Add(ordinalOf(it.Key()))
 		} else {
 			set.Remove(ordinalOf(it.Key()))

@@ -77,7 +77,7 @@ func (r *regionRow) effectiveCounts() map[api.State]int {
 // its deadline.
 func (t *tx) isLateResult(c *command, r *api.Report) bool {
 	// LeasedAt is also zero if the command's details have been deleted from the history.
-	if !t.hasLevel(levelLate) || !r.State.Terminal() || c.row == nil || c.isEarlierTry() || c.row.LeasedAt.IsZero() || c.row.Late != nil {
+	if !r.State.Terminal() || c.row == nil || c.isEarlierTry() || c.row.LeasedAt.IsZero() || c.row.Late != nil {
 		return false
 	}
 	if c.row.State.Terminal() {
@@ -119,10 +119,10 @@ func (t *tx) applyLateReport(c *command, r *api.Report, known *KnownParts) *api.
 		// Recording the failure keeps later rollouts (follow-ups) from installing the version on this agent again.
 		t.updateAssignmentAfter(c, &as)
 	}
-	if t.hasLevel(levelAbsent) && !as.failedForNetwork() {
+	if !as.failedForNetwork() {
 		t.forgetAbsence(c)
 	}
-	if isSuccess(as.State) && t.hasLevel(LevelStops) {
+	if isSuccess(as.State) {
 		t.countLateSuccess(c.rollout.ID, c.region, as.State)
 		t.noteRecovery(c, &as)
 		t.markInstalled(&c.rollout, roaring.BitmapOf(c.ordinal))

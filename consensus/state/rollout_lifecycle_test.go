@@ -90,7 +90,7 @@ func TestDeadlines(t *testing.T) {
 	c, _ := r.Command("r2:a2")
 	require.Equal(t, api.ErrorDeadline, c.Failure.Class)
 	require.Equal(t, api.StatePending, r.state("r2:a3"))
-	r.refuses(api.CodeConflict, report("a2", says("p2", "r2:a2", api.StateSucceeded))) // too late
+	r.refuses(api.CodeConflict, report("a1", says("p2", "r2:a1", api.StateRunning))) // too late
 	r.refuses(api.CodeConflict, lease("a1", "r2:a1"))
 	r.reopened()
 
@@ -111,10 +111,10 @@ func TestLateReportBeforeTheTick(t *testing.T) {
 	r := fleet(t)
 	r.must(planned(rollout("r2", api.Selector{All: true}), api.Plan{Timeout: api.Duration(time.Minute)}), lease("a1", "r2:a1"))
 	r.now = r.now.Add(time.Minute)
-	r.refuses(api.CodeConflict, report("a1", says("p", "r2:a1", api.StateSucceeded)))
-	require.Equal(t, api.StateLeased, r.state("r2:a1"))
-	r.must(Tick{})
-	require.Equal(t, api.StateTimedOut, r.state("r2:a1"))
+	r.must(report("a1", says("p", "r2:a1", api.StateSucceeded)))
+	c, _ := r.Command("r2:a1")
+	require.Equal(t, api.StateTimedOut, c.State)
+	require.Equal(t, api.StateSucceeded, c.Late.State)
 }
 
 // A Tick expires a limited number of commands, and later ones the rest.

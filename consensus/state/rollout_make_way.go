@@ -35,7 +35,7 @@ func (e MakeWay) apply(t *tx) []*api.Error {
 	x := t.machine.index
 	chosen, err := e.chooseAction(x, t.batch)
 	t.fail(err)
-	if chosen == noWay || !t.hasLevel(levelCorrections) {
+	if chosen == noWay {
 		return singleResult(api.Errorf(api.CodeConflict, "rollout %.128q cannot make way for agent %.128q", e.Rollout, e.AgentID))
 	}
 	a := x.byID[e.Rollout]
@@ -52,7 +52,7 @@ func (e MakeWay) apply(t *tx) []*api.Error {
 func (m *Machine) WouldMakeWay(e MakeWay) bool {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if m.closed || m.Level() < levelCorrections {
+	if m.closed {
 		return false
 	}
 	chosen, err := e.chooseAction(m.index, m.db)

@@ -45,7 +45,7 @@ type UpdatesAt struct {
 // countOutcomes adds the commands that the current log entry has finished to the update metrics. Each command is
 // counted in the current time interval of every resolution in updateSteps.
 func (t *tx) countOutcomes() {
-	if len(t.outcomes) == 0 || t.levels().Level < levelUpdates {
+	if len(t.outcomes) == 0 {
 		return
 	}
 	for number, step := range updateSteps {

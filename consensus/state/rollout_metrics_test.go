@@ -10,7 +10,7 @@ import (
 	"redflag/api"
 )
 
-// counted returns a cluster whose level includes the counting of finished commands.
+// counted returns a cluster with agents.
 func counted(t *testing.T, agents int) *rig {
 	t.Helper()
 	r := newRig(t)
@@ -86,12 +86,4 @@ func TestUpdatesAreBounded(t *testing.T) {
 		total += s.Commands
 	}
 	require.Equal(t, int64(2000), total)
-}
-
-// Commands are only counted when every node of the cluster does so.
-func TestUpdatesWaitForTheClustersLevel(t *testing.T) {
-	r := newRig(t)
-	r.must(token("t1", api.TokenAgent, 1, nil), enrol("a000", "eu", "t1", nil))
-	r.concludes("r1", "a000", api.StateSucceeded, nil)
-	require.Empty(t, r.UpdateMetrics(api.UpdatesLongStep, epoch, r.now.Add(time.Hour)))
 }

@@ -11,7 +11,7 @@ import (
 
 // SetOffline tells a rollout which of its agents are offline. The current wave does not wait for them: other agents
 // take their places, and they get the command when they are back. An agent counts again with its next lease or
-// report. From LevelEvidence on, this covers only agents that have not begun to change their machine; SetSilent
+// report. This covers only agents that have not begun to change their machine; SetSilent
 // covers the others.
 type SetOffline struct {
 	Rollout string `cbor:"1,keyasint"`
@@ -35,9 +35,7 @@ func (e SetOffline) markOffline(t *tx) *api.Error {
 	if t.err != nil {
 		return nil //nolint:nilerr // Apply returns it
 	}
-	if t.hasLevel(LevelEvidence) {
-		offline.AndNot(roaring.Or(a.begun, a.displaced))
-	}
+	offline.AndNot(roaring.Or(a.begun, a.displaced))
 	released := a.unfinishedSet()
 	counted := a.workingAgents()
 	gone := roaring.And(counted, offline)
@@ -62,7 +60,7 @@ func (e SetOffline) markOffline(t *tx) *api.Error {
 // paused or halted rollout does while agents have unfinished commands. Those commands can time out, and being offline
 // must not count as a failure.
 func (a *activeRollout) tracksOffline() bool {
-	return a.state == api.RolloutRunning || (a.row.Stops && a.row.closedAt().IsZero() && !a.open.IsEmpty())
+	return a.state == api.RolloutRunning || (a.row.closedAt().IsZero() && !a.open.IsEmpty())
 }
 
 // replaceOffline adds agents of later waves to the current wave in place of offline ones, so that some machine tests
@@ -107,7 +105,7 @@ func (m *Machine) hasLostPlace(a *activeRollout, ordinal uint32, p *progressRow)
 	switch {
 	case !a.row.Kind.ChangesMachine(), !a.offline.Contains(ordinal), !a.inOpenWave(ordinal):
 		return false
-	case m.Level() >= levelCorrections && m.index.needsRepair(a, ordinal):
+	case m.index.needsRepair(a, ordinal):
 		// A broken machine keeps its place, because the agent that replaced it may be waiting for the repair.
 		return false
 	case a.current != nil && slices.Contains(a.standIns, ordinal):
@@ -121,7 +119,7 @@ func (m *Machine) hasLostPlace(a *activeRollout, ordinal uint32, p *progressRow)
 // hasLostPlace reports whether another agent took the place of this command's agent in the wave, while that agent was
 // offline. Unlike t.progressOf, it reads the rollout's progress without marking the rollout as changed.
 func (t *tx) hasLostPlace(c *command) bool {
-	if !t.hasLevel(LevelEvidence) || !c.active.offline.Contains(c.ordinal) {
+	if !c.active.offline.Contains(c.ordinal) {
 		return false
 	}
 	p, changed := t.progress[c.rollout.ID]
@@ -137,7 +135,7 @@ func (t *tx) hasLostPlace(c *command) bool {
 func (t *tx) updateOffline(c *command, p *progressRow, row *executionRow) {
 	a := c.active
 	switch {
-	case !t.hasLevel(LevelEvidence) || a.waiting.Contains(c.ordinal):
+	case a.waiting.Contains(c.ordinal):
 		t.markOnlineAgain(a, p, c.ordinal)
 	case row.failedForNetwork() && p.Wave == len(a.waves):
 		a.offline = roaring.AndNot(a.offline, roaring.BitmapOf(c.ordinal))
@@ -237,9 +235,7 @@ func (m *Machine) OfflineEntries(online ...[]byte) ([]SetOffline, error) {
 		}
 		released := a.unfinishedSet()
 		offline := roaring.AndNot(roaring.Or(released, a.waiting), here)
-		if m.Level() >= LevelEvidence {
-			offline.AndNot(roaring.Or(a.begun, a.displaced))
-		}
+		offline.AndNot(roaring.Or(a.begun, a.displaced))
 		left := !roaring.AndNot(roaring.And(released, offline), a.offline).IsEmpty()
 		// An agent of a later wave that is online again can replace one that is still offline.
 		draws := a.wave < len(a.waves) && (!a.hasFixedWave() || m.index.takesStandIns(a))

@@ -100,7 +100,6 @@ func TestWavesByLabel(t *testing.T) {
 	r.reopened()
 	plan.Waves = []api.Wave{{Labels: map[string]string{"ring": "none"}}}
 	r.refuses(api.CodeInvalid, planned(version("r2", "2.0.0"), plan))
-	require.Equal(t, levelAssignments, LevelOfBody(planned(version("r2", "2.0.0"), plan)))
 }
 
 // It is not always the same machine that tries a new version first.

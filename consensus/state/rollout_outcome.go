@@ -23,12 +23,11 @@ type Outcome struct {
 func (t *tx) outcomeOf(c *command, row *executionRow) Outcome {
 	o := Outcome{
 		Kind: c.rollout.Kind, Artifact: c.rollout.Artifact, Version: c.rollout.Version,
-		Region: c.region, State: row.State, Transfer: t.countedTransfer(row),
+		Region: c.region, State: row.State, Transfer: countedTransfer(row),
 	}
 	if row.Failure != nil && row.State.Failed() {
 		o.Class = row.Failure.Class
-		tooNew := o.Class == api.ErrorJournal && !t.hasLevel(LevelSilence)
-		if tooNew || !slices.Contains(api.ErrorClasses, o.Class) {
+		if !slices.Contains(api.ErrorClasses, o.Class) {
 			o.Class = api.MetricOther
 		}
 	}

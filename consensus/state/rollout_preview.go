@@ -116,7 +116,7 @@ func (m *Machine) GroupByMaintenance(agents *roaring.Bitmap) []Maintenance {
 		ordinal := it.Next()
 		values, ok := known[chains[ordinal]]
 		if !ok {
-			values = chains[ordinal].maintenance(m.Level())
+			values = chains[ordinal].maintenance()
 			known[chains[ordinal]] = values
 		}
 		if groups[values].Agents == nil {
@@ -136,7 +136,7 @@ type layerChain struct {
 // maintenance returns the maintenance windows and change freezes that result from a list of settings layers. A layer
 // holds the settings for some agents, such as those of a region. The result has both the current values and the values
 // that apply after all temporary settings have expired.
-func (c *layerChain) maintenance(level int) (out maintenance) {
+func (c *layerChain) maintenance() (out maintenance) {
 	var now, lasting []layerRow
 	for ; c != nil; c = c.rest {
 		uncovered := settingsRow{Values: map[api.SettingKey]string{}, Details: map[api.SettingKey]settingDetail{}}
@@ -156,12 +156,12 @@ func (c *layerChain) maintenance(level int) (out maintenance) {
 		now = append(now, c.layerRow)
 		lasting = append(lasting, layerRow{c.layer, uncovered})
 	}
-	out.now = effectiveWindowsAndFreezes(now, level)
-	out.lasting = effectiveWindowsAndFreezes(lasting, level)
+	out.now = effectiveWindowsAndFreezes(now)
+	out.lasting = effectiveWindowsAndFreezes(lasting)
 	return out
 }
 
-func effectiveWindowsAndFreezes(layers []layerRow, level int) windowsAndFreezes {
+func effectiveWindowsAndFreezes(layers []layerRow) windowsAndFreezes {
 	best := map[api.SettingKey]api.SettingValue{}
 	for _, l := range layers {
 		for _, v := range l.values() {
@@ -169,9 +169,6 @@ func effectiveWindowsAndFreezes(layers []layerRow, level int) windowsAndFreezes 
 				best[v.Key] = v
 			}
 		}
-	}
-	if level < LevelStops {
-		return windowsAndFreezes{best[api.SettingWindows].Value, best[api.SettingFreeze].Value}
 	}
 	return windowsAndFreezes{best[api.SettingWindows].Value, allFreezes(layers)}
 }

@@ -14,7 +14,7 @@ import (
 // machine now runs. Some agents do not report whether the machine runs the set. Their success counts as proof only if
 // they installed a package.
 func (t *tx) noteProof(c *command, row *executionRow, log *api.ExecutionLog) {
-	if !c.rollout.Stops || c.rollout.Artifact != api.PatchesArtifact || !isSuccess(row.State) {
+	if c.rollout.endedBeforeStops() || c.rollout.Artifact != api.PatchesArtifact || !isSuccess(row.State) {
 		return
 	}
 	result := &api.PatchResult{}
@@ -22,7 +22,7 @@ func (t *tx) noteProof(c *command, row *executionRow, log *api.ExecutionLog) {
 		result = log.Patches.Trim()
 	}
 	v := &row.Evidence
-	v.Unhealthy = t.hasLevel(LevelBlocks) && t.machine.index.staysUnhealthy(c, result)
+	v.Unhealthy = t.machine.index.staysUnhealthy(c, result)
 	if !c.rollout.installsPatchSet() {
 		return
 	}
@@ -35,9 +35,6 @@ func (t *tx) noteProof(c *command, row *executionRow, log *api.ExecutionLog) {
 	}
 	v.Untried = !tried || v.Unhealthy
 	v.Unchanged = v.Untried && result.Installed == 0
-	if !t.hasLevel(LevelBlocks) {
-		return
-	}
 	if result.Unchanged {
 		// The machine has not changed, so the other machines of its site need not wait while it is observed.
 		row.Groups = nil
@@ -47,9 +44,9 @@ func (t *tx) noteProof(c *command, row *executionRow, log *api.ExecutionLog) {
 	}
 }
 
-// staysUnhealthy reports whether a machine is still unhealthy after a command has succeeded. Agents up to version 1.0.0
-// do not report their health here. Their machines count as unhealthy until a retry or a rollback succeeds, or an
-// operator resumes the rollout.
+// staysUnhealthy reports whether a machine is still unhealthy after a command has succeeded. If the result says nothing
+// about its health, the machine counts as unhealthy until a retry or a rollback succeeds, or an operator resumes the
+// rollout.
 func (x *index) staysUnhealthy(c *command, result *api.PatchResult) bool {
 	if result.Versions != nil || result.Unhealthy != "" {
 		return result.Unhealthy != ""
@@ -62,8 +59,8 @@ func (x *index) isUnhealthy(c *command) bool {
 	return x.down.rows[c.rollout.Artifact][c.ordinal].Unhealthy
 }
 
-// runningVersions returns the package versions of patch set s that a machine runs. Agents up to version 1.0.0 do not report
-// the versions, so their machines are assumed to run all versions of the set. s may be nil.
+// runningVersions returns the package versions of patch set s that a machine runs. If the result does not list
+// the versions, the machine is assumed to run all versions of the set. s may be nil.
 func runningVersions(s *patchSet, result *api.PatchResult) (runs api.PackageBits) {
 	switch {
 	case result.Versions != nil:
@@ -119,14 +116,14 @@ func (a *activeRollout) excludeFromWave(p *progressRow) {
 func (a *activeRollout) isWaveUnproven(p *progressRow) bool {
 	left := p.Size == 0 && a.current != nil && !a.current.IsEmpty()
 	needsProof := !a.waiting.IsEmpty() || !a.displaced.IsEmpty() || a.succeeded.IsEmpty()
-	return a.row.Stops && left && needsProof && p.Accepted != p.Wave
+	return left && needsProof && p.Accepted != p.Wave
 }
 
 // refillUnprovenWave adds other agents to a wave in which no agent has tested the version. It reports whether it found
 // any agents that are online. If the wave has fixed members, or no agent is left, the rollout halts instead.
 func (t *tx) refillUnprovenWave(a *activeRollout, p *progressRow) bool {
 	if a.hasFixedWave() || a.waiting.IsEmpty() {
-		t.haltRollout(a, p, haltRow{Cause: haltUntried, Wave: p.Wave})
+		t.haltRollout(a, haltRow{Cause: haltUntried, Wave: p.Wave})
 		return false
 	}
 	p.Revoked += max(0, 1-a.countVacancies(p))
@@ -141,7 +138,7 @@ func (t *tx) endOtherVersionSoaks(c *command, row *executionRow) {
 	later := &c.rollout
 	v := &row.Evidence
 	changes := isSuccess(row.State) || (!row.State.Terminal() && row.State != api.StatePending && (v.Began || !v.Announces))
-	if !later.Stops || !changes || (!later.replacesOlderVersions() && later.Kind != api.KindRollback) {
+	if !changes || (!later.replacesOlderVersions() && later.Kind != api.KindRollback) {
 		return
 	}
 	for _, a := range t.machine.index.active {

@@ -16,8 +16,8 @@ import (
 // turns up with the rolled-back version gets a follow-up.
 
 // CanRollBack reports whether a rollback can undo the rollouts of a kind.
-func (m *Machine) CanRollBack(kind api.Kind) bool {
-	return kind == api.KindInstall || (kind == api.KindUpdateAgent && m.Level() >= LevelAgentUpdates)
+func CanRollBack(kind api.Kind) bool {
+	return kind == api.KindInstall || kind == api.KindUpdateAgent
 }
 
 // isRolledBackFor reports whether an agent should no longer have the assigned version, because of a rollback.
@@ -57,7 +57,7 @@ func (e CreateRollout) versionToUndo(t *tx) string {
 // follow-up (a rollout for agents that missed a version), the result is the original rollout.
 func (t *tx) rolloutToUndo(id string) string {
 	var of rolloutRow
-	if t.hasLevel(levelRollbacks) && t.get(idKey(keyRollout, id), &of) {
+	if t.get(idKey(keyRollout, id), &of) {
 		return cmp.Or(of.FollowUpOf, id)
 	}
 	return id
@@ -87,10 +87,6 @@ type Holders struct {
 // observed is what the nodes have seen in polls. An agent that no node has seen is included if the rollout succeeded on
 // that agent and no other version is assigned to it. busy reports whether more agents are about to get the version.
 func (m *Machine) HoldersOf(rolloutID string, observed ...Holders) (members []byte, agents int, busy bool, err error) {
-	if m.Level() < levelRollbacks {
-		members, agents, err = m.SucceededOf(rolloutID)
-		return members, agents, false, err
-	}
 	have := roaring.New()
 	seen := roaring.New()
 	for _, o := range observed {
@@ -147,7 +143,7 @@ func (m *Machine) installsOf(rolloutID string) (ids []string, busy bool) {
 	defer m.mu.RUnlock()
 	for _, id := range m.rolloutIDsLocked() {
 		var row rolloutRow
-		if !m.readLocked(idKey(keyRollout, id), &row) || !m.CanRollBack(row.Kind) || (id != rolloutID && row.FollowUpOf != rolloutID) {
+		if !m.readLocked(idKey(keyRollout, id), &row) || !CanRollBack(row.Kind) || (id != rolloutID && row.FollowUpOf != rolloutID) {
 			continue
 		}
 		ids = append(ids, id)
@@ -189,7 +185,7 @@ func (m *Machine) RolloutToUndo(id string) string {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	var of rolloutRow
-	if m.Level() >= levelRollbacks && m.readLocked(idKey(keyRollout, id), &of) {
+	if m.readLocked(idKey(keyRollout, id), &of) {
 		return cmp.Or(of.FollowUpOf, id)
 	}
 	return id
@@ -200,13 +196,12 @@ func (m *Machine) RolloutToUndo(id string) string {
 func (t *tx) settleRollback(c *command, row *executionRow) {
 	r := &c.rollout
 	agent := roaring.BitmapOf(c.ordinal)
-	wentBack := t.hasLevel(LevelEvidence) && row.Failure != nil && row.Failure.Class == api.ErrorHook
+	wentBack := row.Failure != nil && row.Failure.Class == api.ErrorHook
 	stays := row.State == api.StateCancelled || (row.isPermanentFailure() && !wentBack)
 	switch {
 	case !r.PerAgent:
-		// This rollback comes from an older version of RedFlag, which changed the assignments when the rollback was
-		// created.
-	case t.timedOutBehindFailure(c, row), r.FollowUpOf != "" && stays:
+		// This is a migrated rollback, which changed the assignments when it was created.
+	case r.FollowUpOf != "" && stays:
 		t.keepVersion(r, agent)
 	case r.FollowUpOf == "" && !stays:
 		// This includes an agent that was offline. A later rollout (a follow-up) rolls that agent back.
@@ -248,7 +243,7 @@ func (t *tx) unassignLatest(r *rolloutRow, ordinal uint32) {
 		if a.row.Artifact != r.Artifact || a.row.Index > r.Index || !a.appliesTo(ordinal, &x.rows[ordinal].Agent) {
 			continue
 		}
-		if a.skipped.Contains(ordinal) || (t.undoesLastSets(r) && t.hasNotBegunSet(a, ordinal)) {
+		if a.skipped.Contains(ordinal) || (r.undoesLastSets() && t.hasNotBegunSet(a, ordinal)) {
 			// This patch set has not changed the machine, so the rollback undoes an earlier set.
 			continue
 		}
@@ -284,13 +279,13 @@ func (a *assignment) isUndoneBy(r *rolloutRow) bool {
 func (t *tx) unassign(a *assignment, r *rolloutRow) {
 	t.putAssignment(a)
 	t.recordRollbackIndex(a, r)
-	if a.row.Stops && r.RetryOf == "" {
+	if r.RetryOf == "" {
 		a.row.UndoPlan = undoPlan(r)
 	}
 	if slices.ContainsFunc(a.row.Without, func(s api.Selector) bool { return sameSelector(s, r.Selector) }) {
 		return
 	}
-	if t.undoesLastSets(r) && a.isFullyRolledBack() {
+	if r.undoesLastSets() && a.isFullyRolledBack() {
 		return
 	}
 	members, err := getMembers(t.batch, r.ID)
@@ -369,7 +364,7 @@ func (x *index) rollbackTarget(r *rolloutRow, ordinal uint32) string {
 // must wait while a rollback of that version is paused or halted.
 func (x *index) whyRollbackWaits(a *assignment) string {
 	for _, r := range x.active {
-		if a.row.Stops && r.row.Kind == api.KindRollback && a.isUndoneBy(&r.row) && r.stopMessage() != "" {
+		if r.row.Kind == api.KindRollback && a.isUndoneBy(&r.row) && r.stopMessage() != "" {
 			return "rollout " + r.row.ID + " is " + string(r.state)
 		}
 	}

@@ -188,23 +188,6 @@ func TestRollbackAfterRollback(t *testing.T) {
 	r.reopened()
 }
 
-// Below levelRollbacks, a cluster changes the assignments when a rollback is created, as nodes of
-// earlier versions do.
-func TestRollbackBelowItsLevel(t *testing.T) {
-	r := town(t, 2)
-	r.must(Announce{NodeID: "n1", Level: levelRollbacks - 1}, artifact("app", "2.0.0", 2), version("r1", "1.0.0"), version("r2", "2.0.0"))
-	for i := range 2 {
-		r.finishes("r1", i, api.StateSucceeded, "")
-		r.finishes("r2", i, api.StateSucceeded, "")
-	}
-	r.undo("b1", "r2", everybody, agentName(0), agentName(1))
-	require.Equal(t, "1.0.0 by r1: its command is not finished", r.desired(0, "2.0.0"))
-	r.must(firstNode, announce("n1", Level))
-	r.finishes("b1", 0, api.StateSucceeded, "")
-	require.Equal(t, "1.0.0 by r1", r.desired(0, "1.0.0"), "one step back, not two")
-	r.reopened()
-}
-
 // One label can select two sites, including in a rollout, a scope and a wave.
 func TestSelectorWithAlternatives(t *testing.T) {
 	r := held(t, 1)
@@ -213,14 +196,8 @@ func TestSelectorWithAlternatives(t *testing.T) {
 	}
 	two, err := api.ParseSelector("label:site=berlin", "label:site=newyork")
 	require.NoError(t, err)
-	e := rollout("r1", two)
-	require.Equal(t, levelAlternatives, LevelOfBody(e))
-	r.must(e)
+	r.must(rollout("r1", two))
 	got, _ := r.Rollout("r1")
 	require.Equal(t, 2, got.Agents)
 	require.Equal(t, "nothing", r.desired(3, ""))
-}
-
-func TestLastValues(t *testing.T) {
-	require.Equal(t, []string{"region:eu", "label:pool=b"}, keepLastLabelValues([]string{"label:pool=a", "region:eu", "label:pool=b"}))
 }

@@ -6,7 +6,7 @@ import "redflag/api"
 // The result is false for a rollback, because a rollback is for the machines that have the version, whatever their
 // labels are now.
 func (r *rolloutRow) followsSelector() bool {
-	return r.Stops && r.Kind.ChangesMachine() && r.Kind != api.KindRollback
+	return r.Kind.ChangesMachine() && r.Kind != api.KindRollback
 }
 
 // cancelUnselected cancels an agent's commands in the rollouts whose selector no longer matches it.

@@ -20,7 +20,7 @@ const setsAddUpFor = 90 * 24 * time.Hour
 // need that set until the policy's next date.
 const patchDayKeptFor = 400 * 24 * time.Hour
 
-func (a *assignment) isPatchSet() bool { return a.row.Stops && a.row.Artifact == api.PatchesArtifact }
+func (a *assignment) isPatchSet() bool { return a.row.Artifact == api.PatchesArtifact }
 
 func (r *rolloutRow) installsPatchSet() bool {
 	return r.Kind == api.KindInstall && r.Artifact == api.PatchesArtifact
@@ -60,17 +60,12 @@ func (x *index) hasInstalledSet(a *assignment, ordinal uint32) bool {
 // stillHasSet reports whether an agent has the assigned patch set although it does not report that set as installed.
 // That happens if the agent had nothing to install for the set, or has installed another set since.
 func (m *Machine) stillHasSet(a *assignment, ordinal uint32, d *api.Desired) bool {
-	if m.Level() < LevelBlocks {
-		return a.hasOverlaidSet(ordinal, d)
-	}
 	return d.Installed != d.Version && m.index.hasInstalledSet(a, ordinal)
 }
 
 // updateInstalledSets updates which patch sets an agent has, after its command has succeeded.
 func (t *tx) updateInstalledSets(c *command, row *executionRow) {
 	switch r := &c.rollout; {
-	case !t.hasLevel(LevelBlocks):
-		t.markOverlaidSets(r, c.ordinal)
 	case r.Kind == api.KindRollback:
 		t.undoSets(r, c.ordinal)
 	case r.installsPatchSet():

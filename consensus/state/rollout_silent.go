@@ -26,7 +26,7 @@ func (e SetSilent) apply(t *tx) []*api.Error { return singleResult(e.markSilent(
 
 func (e SetSilent) markSilent(t *tx) *api.Error {
 	a := t.machine.index.byID[e.Rollout]
-	if a == nil || !t.hasLevel(LevelEvidence) {
+	if a == nil {
 		return api.Errorf(api.CodeConflict, "rollout %.128q is finished", e.Rollout)
 	}
 	watched := a.agentsThatMustPoll()
@@ -64,7 +64,7 @@ func (e SetSilent) markSilent(t *tx) *api.Error {
 // for a maintenance window never counts as lost.
 func (m *Machine) SilenceEntries(now time.Time, online ...[]byte) ([]SetSilent, error) {
 	here, err := decodeUnion(online)
-	if err != nil || m.Level() < LevelEvidence {
+	if err != nil {
 		return nil, err
 	}
 	m.mu.RLock()

@@ -28,7 +28,7 @@ func (e EndSoak) end(t *tx) *api.Error {
 	if err != nil {
 		return err
 	}
-	if t.hasLevel(levelRepairs) && c.hasOtherProblem(e.Problem) {
+	if c.hasOtherProblem(e.Problem) {
 		t.replaceProblem(c, truncate(e.Problem, maxProblem))
 		return nil
 	}
@@ -76,7 +76,7 @@ func (t *tx) replaceProblem(c *command, problem string) {
 // observation period after a change.
 func (m *Machine) ReplacesProblem(e EndSoak) bool {
 	rolloutID, agentID, try, ok := api.SplitTryID(e.CommandID)
-	if !ok || agentID != e.AgentID || m.Level() < levelRepairs {
+	if !ok || agentID != e.AgentID {
 		return false
 	}
 	m.mu.RLock()

@@ -64,7 +64,7 @@ func (t *tx) keepWaveOpenIfUntested(a *activeRollout, p *progressRow) bool {
 	case wave.Failed > 0 && t.anyFailed(a, standIns):
 		// A substitute test machine (stand-in) has failed. The rollout halts even if other machines succeeded, because
 		// they tested other package versions.
-		t.haltRollout(a, p, haltRow{Cause: haltFailed, Wave: p.Wave, Agents: 1, Of: 1, Percent: a.row.Plan.MaxFailurePercent})
+		t.haltRollout(a, haltRow{Cause: haltFailed, Wave: p.Wave, Agents: 1, Of: 1, Percent: a.row.Plan.MaxFailurePercent})
 		return true
 	case standIns.Intersects(a.workingAgents()), standIns.Intersects(a.soaking):
 		return true
@@ -98,7 +98,7 @@ func (t *tx) seekFirstProof(a *activeRollout, p *progressRow) bool {
 		return false
 	}
 	if !a.displaced.IsEmpty() {
-		t.haltRollout(a, p, haltRow{Cause: haltUntried, Wave: p.Wave})
+		t.haltRollout(a, haltRow{Cause: haltUntried, Wave: p.Wave})
 		return true
 	}
 	offline := len(lacking) + int(a.standInsOfWave().AndCardinality(a.offline))

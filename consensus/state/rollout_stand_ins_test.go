@@ -220,15 +220,6 @@ func TestUnhealthyMachineProvesNothingAndStaysDown(t *testing.T) {
 	}
 }
 
-// Nodes of 1.0.0 apply the same report, and must reach the same state.
-func TestAnyCountOfPackagesIsProofAtLevel11(t *testing.T) {
-	r := heldAt(t, LevelBlocks-1, 2)
-	r.publishesSet("a", setWith("openssl 2"))
-	r.must(planned(setRollout("a", "a", everybody), api.Plan{RegionOrder: []string{"eu"}}))
-	r.installsSet("a", 0, api.StateSucceeded, &api.PatchResult{Installed: -1})
-	require.Equal(t, api.RolloutRunning, r.rolloutState("a"))
-}
-
 func TestChoiceOfAStandInReadsNoScan(t *testing.T) {
 	f := newProving(t, "", "ab", "", "ab", "c", "?")
 	f.rollsOut("r1", "monthly", api.Plan{})

@@ -41,10 +41,9 @@ func (x *index) stoppableAssignment(r *rolloutRow) *assignment {
 }
 
 // installAssignmentOf returns the assignment (the lasting record of which version the agents should have) that rollout
-// r carries out. It returns nil if r installs no assigned version, or if the assignment follows the rules of older
-// versions.
+// r carries out. It returns nil if r installs no assigned version.
 func (x *index) installAssignmentOf(r *rolloutRow) *assignment {
-	if a := x.assignmentOf(r); a != nil && a.row.Stops && r.assignsVersion() {
+	if a := x.assignmentOf(r); a != nil && r.assignsVersion() {
 		return a
 	}
 	return nil
@@ -66,7 +65,7 @@ func (t *tx) setAssignmentStop(a *assignment, stop *stopRow) {
 	t.putAssignment(a)
 	if stop == nil {
 		t.releaseBlocks(a.row.Rollout)
-	} else if stop.Index == t.index && t.hasLevel(LevelBlocks) {
+	} else if stop.Index == t.index {
 		t.blockStoppedSet(a, t.by.Scope)
 	}
 	for _, r := range t.machine.index.activeRolloutsOf(a) {

@@ -21,7 +21,7 @@ func (g *governed) installs(id string) {
 	ask := api.CreateRolloutRequest{ID: id, Kind: api.KindInstall, Artifact: "app", Version: "1.0.0", Selector: everybody}
 	create, err := NewRollout(ask, nil)
 	require.NoError(g, err)
-	create.CreatedBy, create.CorrelationID, create.Renews = api.Founder, hexDigest(id)[:32], g.Level() >= LevelStops
+	create.CreatedBy, create.CorrelationID, create.Renews = api.Founder, hexDigest(id)[:32], true
 	require.NoError(g, g.proposes(g.request(g.founder, "POST", "/v1/rollouts", ask), create))
 }
 

@@ -236,7 +236,6 @@ func TestDone(t *testing.T) {
 	got, _ := r.Rollout("r1")
 	require.Equal(t, api.RolloutDone, got.State)
 	require.Empty(t, r.Machine.index.active)
-	r.refuses(api.CodeConflict, CancelRollout{"r1"})
 	r.refuses(api.CodeConflict, lease("a1", "r1:a1"))
 }
 

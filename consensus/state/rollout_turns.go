@@ -36,9 +36,6 @@ type turn struct {
 	// changing means that the agent has its command. silent means that it has stopped polling.
 	changing, silent bool
 	soaking, lost    bool
-	// stuck says why the agent makes the rest of its groups wait. It is empty while the agent may still succeed. It is
-	// used only while the cluster's log level is below LevelStops (older versions).
-	stuck string
 }
 
 // updateTurn records whether an agent holds a slot (a turn) under the rollout's concurrency limits. x is the current
@@ -52,19 +49,10 @@ func (a *activeRollout) updateTurn(ordinal uint32, x *executionRow) {
 	}
 	delete(a.turns, ordinal)
 	held := turn{groups: x.Groups, changing: x.State == api.StateLeased || x.State == api.StateRunning, silent: x.Evidence.isSilent()}
-	held.soaking = a.row.Stops && x.Evidence.isSoaking()
+	held.soaking = x.Evidence.isSoaking()
 	held.lost = x.Evidence.Concern == api.ConcernLost
-	// A command that a newer version has replaced still holds slots (x.Groups) only if an earlier try failed.
-	replaced := x.State == api.StateCancelled && x.ReplacedBy != ""
-	switch {
-	case a.row.Stops:
-		held.silent = held.silent && (held.changing || held.soaking)
-	case x.State.Failed() || x.State == api.StatePending || replaced || x.Evidence.Concern == api.ConcernUnwell:
-		held.stuck = "has failed"
-	case x.Evidence.Concern == api.ConcernLost:
-		held.stuck = "is lost"
-	}
-	if len(x.Groups) == 0 || (!held.changing && !held.soaking && !held.silent && held.stuck == "") {
+	held.silent = held.silent && (held.changing || held.soaking)
+	if len(x.Groups) == 0 || (!held.changing && !held.soaking) {
 		return
 	}
 	a.turns[ordinal] = held
@@ -87,7 +75,7 @@ func (x *index) concurrencyLimitsOf(r *rolloutRow, ordinal uint32, site string) 
 	}
 	if plan.PerSite > 0 {
 		limits[siteGroup+truncate(site, maxSite)] = plan.PerSite
-		if label, ok := labels["site"]; ok && r.Stops {
+		if label, ok := labels["site"]; ok {
 			limits[siteGroup+label] = plan.PerSite
 		}
 	}
@@ -99,11 +87,7 @@ func (x *index) concurrencyLimitsOf(r *rolloutRow, ordinal uint32, site string) 
 func (x *index) waitForTurn(c candidate) (why api.Wait) {
 	a := c.rollout
 	switch {
-	case c.site == nil:
-		return why
-	case !a.row.Stops:
-		return x.oldTurnWait(a, c.ordinal, c.site.Name)
-	case !a.row.hasConcurrencyLimit() || a.turns[c.ordinal].changing:
+	case c.site == nil || !a.row.hasConcurrencyLimit() || a.turns[c.ordinal].changing:
 		return why
 	case a.row.Plan.PerSite > 0 && c.site.Name == "":
 		return waits.Because(waits.Turn, "its site is not known yet")

@@ -13,12 +13,7 @@ import (
 // shop returns n agents that have their commands of a rollout with one turn for each site.
 func shop(t *testing.T, n int, plan api.Plan) (r *rig, ids []string) {
 	t.Helper()
-	return shopAt(t, Level, n, plan)
-}
-
-func shopAt(t *testing.T, level, n int, plan api.Plan) (r *rig, ids []string) {
-	t.Helper()
-	r, plan.PerSite = heldAt(t, level, n), 1
+	r, plan.PerSite = held(t, n), 1
 	r.must(planned(version("r1", "1.0.0"), plan))
 	for i := range n {
 		ids = append(ids, r.downloads(i))

@@ -23,9 +23,7 @@ func (e Unassign) apply(t *tx) []*api.Error {
 	if r := x.byID[e.Rollout]; r != nil && !r.state.Ended() {
 		return singleResult(api.Errorf(api.CodeConflict, "rollout %s is %s", e.Rollout, r.state).WithHint("redflag rollout abort %s stops it", e.Rollout))
 	}
-	if x.assignments[i].row.Stops {
-		t.abortAssignment(x.assignments[i], false)
-	}
+	t.abortAssignment(x.assignments[i], false)
 	t.deleteAssignment(x.assignments[i])
 	return singleResult(nil)
 }

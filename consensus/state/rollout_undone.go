@@ -24,10 +24,8 @@ func (t *tx) noteRollback(r *rolloutRow) {
 }
 
 func (t *tx) recordRollbackIndex(a *assignment, rollback *rolloutRow) {
-	if t.hasLevel(levelUndone) {
-		a.row.UndoneAt = max(a.row.UndoneAt, rollback.Index)
-		t.putAssignment(a)
-	}
+	a.row.UndoneAt = max(a.row.UndoneAt, rollback.Index)
+	t.putAssignment(a)
 }
 
 // isOlderThan reports whether an assignment was created, and last resumed, before a rollback was created.
@@ -130,9 +128,6 @@ func (a *assignment) sameVersion(b *assignment) bool {
 // agent from the other assignments (records of a rollout's version) of that version. If forAll is set, it removes every
 // agent that rollback r selects.
 func (t *tx) unassignSameVersion(undone *assignment, r *rolloutRow, ordinal uint32, forAll bool) {
-	if !t.hasLevel(levelUndone) {
-		return
-	}
 	x := t.machine.index
 	agent := &x.rows[ordinal].Agent
 	for _, a := range x.assignments {

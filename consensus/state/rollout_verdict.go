@@ -82,7 +82,7 @@ func (x *index) waitIfStopped(c candidate) api.Wait {
 	case c.assignment.row.Stop != nil:
 		return waitForStop(c.assignment.stopMessage())
 	}
-	return waitForStop(x.whyWithheld(c.assignment, &x.rows[c.ordinal].Agent))
+	return waitForStop(x.rollbackInProgress(c.assignment, &x.rows[c.ordinal].Agent))
 }
 
 // waitForStop returns a Wait with the code Stopped and this reason, or the zero Wait if reason is empty.

@@ -98,7 +98,7 @@ func (t *tx) openNextWave(a *activeRollout, p *progressRow) {
 	p.Succeeded = p.countSucceeded()
 	t.forgetFailures(p)
 	a.current = nil
-	if p.Wave < len(a.waves) && t.hasLevel(LevelEvidence) {
+	if p.Wave < len(a.waves) {
 		a.current = roaring.New()
 	}
 	a.rejoinDisplaced(p)
@@ -143,9 +143,7 @@ func (t *tx) releaseEarly(a *activeRollout, p *progressRow, ordinal uint32) {
 // forgetFailures restarts the count of the open wave's failures.
 func (t *tx) forgetFailures(p *progressRow) {
 	p.Failed = p.countFailed()
-	if t.hasLevel(LevelEvidence) {
-		p.FailedAt = t.index
-	}
+	p.FailedAt = t.index
 }
 
 // inOpenWave reports whether an agent belongs to the current wave, and not to an earlier one. The agent's wave must
@@ -192,16 +190,8 @@ func (t *tx) pickAgents(a *activeRollout, from *roaring.Bitmap, n int) *roaring.
 	out := roaring.New()
 	rest := from.Clone()
 	take := func(set *roaring.Bitmap) {
-		missing := n - int(out.GetCardinality())
-		if missing <= 0 {
-			return
-		}
-		if t.hasLevel(levelAssignments) {
-			out.Or(drawAgents(set, missing, a.row.ID))
-			return
-		}
-		for it := set.Iterator(); it.HasNext() && missing > 0; missing-- {
-			out.Add(it.Next())
+		if missing := n - int(out.GetCardinality()); missing > 0 {
+			out.Or(t.draw(set, missing, a.row.ID))
 		}
 	}
 	for _, w := range plan.Waves {
@@ -211,7 +201,7 @@ func (t *tx) pickAgents(a *activeRollout, from *roaring.Bitmap, n int) *roaring.
 			rest.AndNot(canaries)
 		}
 	}
-	if t.hasLevel(levelCorrections) && !a.hasFixedWave() {
+	if !a.hasFixedWave() {
 		broken := x.brokenAgentsFor(&a.row)
 		take(roaring.And(rest, broken))
 		rest.AndNot(broken)
@@ -260,9 +250,7 @@ func (t *tx) updateRollout(id string, p *progressRow) {
 	if a == nil {
 		return
 	}
-	if t.hasLevel(levelAssignments) {
-		p.MovedAt = t.now
-	}
+	p.MovedAt = t.now
 	for p.State == api.RolloutRunning && a.row.closedAt().IsZero() && t.err == nil && t.evaluateWave(a, p) {
 		continue
 	}
@@ -300,7 +288,7 @@ func (t *tx) evaluateWave(a *activeRollout, p *progressRow) bool {
 		tried := good + bad + p.Evidence.Soaking
 		likely := tried >= min(minSample, p.Size) && bad*100 > limit*tried
 		if p.Size > 0 && (certain || likely) {
-			t.haltRollout(a, p, haltRow{Cause: haltFailed, Wave: p.Wave, Agents: bad, Of: tried, Percent: limit})
+			t.haltRollout(a, haltRow{Cause: haltFailed, Wave: p.Wave, Agents: bad, Of: tried, Percent: limit})
 			return false
 		}
 	}
@@ -335,9 +323,20 @@ func (t *tx) evaluateWave(a *activeRollout, p *progressRow) bool {
 		return true
 	}
 	if ended() {
-		t.haltRollout(a, p, haltRow{Cause: haltUnsuccessful, Wave: p.Wave, Agents: good, Of: p.Size, Percent: plan.SuccessNeeded()})
+		t.haltRollout(a, haltRow{Cause: haltUnsuccessful, Wave: p.Wave, Agents: good, Of: p.Size, Percent: plan.SuccessNeeded()})
 	}
 	return false
+}
+
+// joinDynamicRollouts adds an agent to the dynamic rollouts whose selector it matches. A dynamic rollout stays open for
+// agents that match later.
+func (t *tx) joinDynamicRollouts(agent *api.Agent, ordinal uint32) {
+	for _, a := range t.machine.index.active {
+		if !a.row.Plan.Dynamic || !a.row.closedAt().IsZero() || !a.row.Selector.Matches(agent) || t.isMemberOf(a, ordinal) {
+			continue
+		}
+		t.addMember(a, agent, ordinal)
+	}
 }
 
 // addMember adds an agent to the last wave of a rollout.

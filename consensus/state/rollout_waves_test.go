@@ -46,18 +46,18 @@ func TestWaves(t *testing.T) {
 	r := town(t, 10)
 	p := api.Plan{Waves: []api.Wave{{Agents: 1}, {Percent: 50}}, SuccessPercent: 75, RegionOrder: []string{"us"}}
 	r.must(planned(rollout("r1", api.Selector{All: true}), p))
-	require.Equal(t, []int{5}, r.due(10), "the first region first")
+	require.Equal(t, []int{6}, r.due(10), "the first region first")
 	r.refuses(api.CodeConflict, lease(agentName(0), api.CommandID("r1", agentName(0))))
 	_, waiting := r.DueCommands(agentName(0), nil, r.now, nil, 0)
 	require.Equal(t, "wave 1 of 3 is open, this agent is in a later one", waiting[0].Reason)
 	r.reopened()
 
-	r.ends(5, api.StateSucceeded)
-	require.Equal(t, []int{6, 7, 8, 9}, r.due(10))
+	r.ends(6, api.StateSucceeded)
+	require.Equal(t, []int{5, 7, 8, 9}, r.due(10))
 	got, _ := r.Rollout("r1")
 	require.Equal(t, []int{2, 3, 5}, []int{got.Wave, got.Waves, got.Released})
 	r.reopened()
-	r.ends(6, api.StateSucceeded)
+	r.ends(5, api.StateSucceeded)
 	r.ends(7, api.StateFailed)
 	require.Equal(t, []int{8, 9}, r.due(10))
 	r.ends(8, api.StateSucceeded)
@@ -86,8 +86,9 @@ func TestRegionsAsWaves(t *testing.T) {
 func TestAWaveThatFallsShortHalts(t *testing.T) {
 	r := town(t, 6)
 	r.must(planned(rollout("r1", api.Selector{All: true}), api.Plan{Waves: []api.Wave{{Agents: 2}}}))
-	r.ends(0, api.StateSucceeded)
-	r.ends(1, api.StateFailed)
+	wave := r.due(6)
+	r.ends(wave[0], api.StateSucceeded)
+	r.ends(wave[1], api.StateFailed)
 	got, _ := r.Rollout("r1")
 	require.Equal(t, api.RolloutHalted, got.State)
 	require.Equal(t, "wave 1 ended with 1 of 2 agents succeeded, 100 % are needed", got.Reason)
@@ -95,7 +96,7 @@ func TestAWaveThatFallsShortHalts(t *testing.T) {
 	r.refuses(api.CodeConflict, ChangeRollout{ID: "r1", Action: api.RolloutPause})
 	r.reopened()
 	r.must(ChangeRollout{ID: "r1", Action: api.RolloutResume})
-	require.Equal(t, []int{2, 3, 4, 5}, r.due(6), "an operator took the wave as it is")
+	require.Len(t, r.due(6), 4, "an operator took the wave as it is")
 	r.reopened()
 }
 
@@ -112,7 +113,7 @@ func TestFailureRatioHalts(t *testing.T) {
 	}
 	got, _ := r.Rollout("r1")
 	require.Equal(t, api.RolloutHalted, got.State)
-	require.Equal(t, "wave 1: 3 of 10 ended agents failed, more than 20 %", got.Reason, "as the first released version wrote it")
+	require.Equal(t, "wave 1: 3 of 10 finished agents failed, more than 20 %", got.Reason)
 	require.Empty(t, r.due(40))
 	require.Contains(t, first(r.DueCommands(agentName(20), nil, r.now, nil, 0)), "the rollout is halted: wave 1")
 	r.must(ChangeRollout{ID: "r1", Action: api.RolloutResume})
@@ -178,8 +179,8 @@ func TestDynamicMembership(t *testing.T) {
 	require.Empty(t, r.due(6))
 }
 
-// An agent with changed labels joins the rollouts that it now matches, keeps its
-// commands, and is found by its new labels only.
+// An agent with changed labels joins the rollouts that it now matches, leaves
+// the others, and is found by its new labels only.
 func TestLabelsChangeMembership(t *testing.T) {
 	r := town(t, 2)
 	till := api.Selector{Labels: map[string]string{"role": "till"}}
@@ -187,7 +188,7 @@ func TestLabelsChangeMembership(t *testing.T) {
 	r.must(LabelAgent{AgentID: agentName(0), Set: map[string]string{"role": "till"}})
 	require.Equal(t, api.StatePending, r.state(api.CommandID("r1", agentName(0))))
 	r.must(LabelAgent{AgentID: agentName(0), Remove: []string{"role"}})
-	require.Equal(t, api.StatePending, r.state(api.CommandID("r1", agentName(0))), "it keeps what it has")
+	require.Equal(t, api.StateCancelled, r.state(api.CommandID("r1", agentName(0))))
 	r.must(LabelAgent{AgentID: agentName(0), Set: map[string]string{"role": "till"}})
 	got, _ := r.Rollout("r1")
 	require.Equal(t, 1, got.Agents, "it does not join twice")
@@ -203,10 +204,10 @@ func TestStagedDynamicJoinersWait(t *testing.T) {
 	p := api.Plan{Dynamic: true, Waves: []api.Wave{{Agents: 1}}}
 	r.must(planned(rollout("r1", api.Selector{All: true}), p))
 	r.must(enrol(agentName(4), "eu", "t1", nil))
-	require.Equal(t, []int{0}, r.due(5))
+	require.Equal(t, []int{2}, r.due(5))
 	r.reopened()
-	r.ends(0, api.StateSucceeded)
-	require.Equal(t, []int{1, 2, 3, 4}, r.due(5))
+	r.ends(2, api.StateSucceeded)
+	require.Equal(t, []int{0, 1, 3, 4}, r.due(5))
 	r.reopened()
 }
 
@@ -273,7 +274,9 @@ func TestRollBackWithoutThoseThatWerePutOut(t *testing.T) {
 
 	r.must(RevokeAgent{ID: agentName(3)}, RevokeAgent{ID: agentName(0)})
 	back.ID = "b2"
-	r.refuses(api.CodeConflict, back)
+	r.must(back)
+	got, _ = r.Rollout("b2")
+	require.Zero(t, got.Agents)
 }
 
 func TestRetentionByAge(t *testing.T) {
@@ -295,7 +298,7 @@ func TestRetentionByAge(t *testing.T) {
 	got, _ := r.Rollout("r1")
 	require.Equal(t, 1, got.Counts[api.StateSucceeded])
 	r.reopened()
-	r.must(CancelRollout{"r1"})
+	r.must(CancelRollout{"r1"}, Unassign{"r1"})
 	r.wait(25 * time.Hour)
 	_, ok := r.Rollout("r1")
 	require.False(t, ok, "nothing of it is left")
@@ -380,7 +383,11 @@ func FuzzDecodeBitmap(f *testing.F) {
 func TestRevokedAgentLeavesItsWave(t *testing.T) {
 	for name, before := range map[string]func(r *rig, agent int){
 		"not leased": func(*rig, int) {},
-		"leased":     func(r *rig, i int) { r.must(lease(agentName(i), api.CommandID("r1", agentName(i)))) },
+		"leased": func(r *rig, i int) {
+			taken := lease(agentName(i), api.CommandID("r1", agentName(i)))
+			taken.Announces = true
+			r.must(taken)
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := town(t, 4)
@@ -391,12 +398,12 @@ func TestRevokedAgentLeavesItsWave(t *testing.T) {
 			gone := agentName(first[0])
 			r.refuses(api.CodeConflict, WithdrawAgent{AgentID: gone})
 			r.must(RevokeAgent{ID: gone}, WithdrawAgent{AgentID: gone}, WithdrawAgent{AgentID: gone})
-			require.Len(t, r.due(4), 3, "the next wave is open")
+			require.Len(t, r.due(4), 1, "another agent has its place")
 			r.reopened()
 			c, _ := r.Command(api.CommandID("r1", gone))
 			require.Equal(t, api.StateCancelled, c.State)
-			for _, i := range r.due(4) {
-				r.ends(i, api.StateSucceeded)
+			for range 3 {
+				r.ends(r.due(4)[0], api.StateSucceeded)
 			}
 			done, _ := r.Rollout("r1")
 			require.Equal(t, api.RolloutDone, done.State)
@@ -414,7 +421,8 @@ func TestRevokedAgentOfAnEarlierWave(t *testing.T) {
 	require.Len(t, r.due(4), 2, "one of the first wave, and the second wave")
 	gone := agentName(first[1])
 	r.must(RevokeAgent{ID: gone}, WithdrawAgent{AgentID: gone})
-	require.Len(t, r.due(4), 1, "the second wave has not succeeded yet")
+	got, _ := r.Rollout("r1")
+	require.Equal(t, 2, got.Wave, "the second wave has not succeeded yet")
 }
 
 // A rollout that has expired opens no wave any more, even if the open one succeeds after that. Its

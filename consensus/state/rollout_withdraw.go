@@ -51,33 +51,26 @@ func (t *tx) withdrawCommand(a *activeRollout, ordinal uint32) {
 		row = *c.row
 	}
 	// An agent that has begun keeps its place in the wave, so that revoking it cannot make the wave pass.
-	begun := t.hasLevel(LevelEvidence) && a.wave < len(a.waves) && a.begun.Contains(ordinal)
-	if !t.cancelAndLeaveWave(c, row, begun) {
-		return
-	}
-	p := t.progressOf(a.row.ID)
-	empty := t.refillWave(a, p)
-	if empty && a.state == api.RolloutRunning && !a.row.Stops {
-		// Only rollouts from older versions (Stops is false) halt here. For all others, evaluateWave handles an empty
-		// wave.
-		t.haltRollout(a, p, haltRow{Cause: haltUnsuccessful, Wave: p.Wave, Percent: a.row.Plan.SuccessNeeded()})
+	begun := a.wave < len(a.waves) && a.begun.Contains(ordinal)
+	if t.cancelAndLeaveWave(c, row, begun) {
+		t.replaceOffline(a, t.progressOf(a.row.ID))
 	}
 }
 
 // cancelUnneeded cancels a command that its machine no longer needs. The cancellation counts as neither a success nor a
-// failure, and does not undo an earlier failed try. The result reports whether a place in a wave became free.
-func (t *tx) cancelUnneeded(c *command, row executionRow) (vacant bool) {
+// failure, and does not undo an earlier failed try.
+func (t *tx) cancelUnneeded(c *command, row executionRow) {
 	tried := row.earlierTryMayHaveChanged()
 	if !tried {
 		row.Groups = nil
 	}
 	if c.rollout.closedAt().IsZero() {
-		return t.cancelAndLeaveWave(c, row, tried)
+		t.cancelAndLeaveWave(c, row, tried)
+		return
 	}
 	row.State = api.StateCancelled
 	row.EndedAt = t.now
 	t.putExecution(c, row)
-	return false
 }
 
 // cancelAndLeaveWave cancels a command without counting it as a failure of its wave. It reports whether another agent can take
@@ -101,7 +94,7 @@ func (t *tx) cancelAndLeaveWave(c *command, row executionRow, begun bool) (vacan
 	if a.current != nil {
 		inWave = a.current.Contains(ordinal)
 	}
-	vacant = t.hasLevel(LevelEvidence) && !begun && !a.waiting.Contains(ordinal)
+	vacant = !begun && !a.waiting.Contains(ordinal)
 	if inWave && !begun && !a.lost.Contains(ordinal) {
 		p.Size--
 	}

@@ -12,8 +12,7 @@ import (
 )
 
 // inventoryRow is the last scan of a machine. Parts that many machines have in common are stored in shared rows, and
-// referred to by number. Rows that older versions wrote (at log levels below levelShared) contain the whole
-// inventory.
+// referred to by number. A migrated row may contain the whole inventory instead.
 type inventoryRow struct {
 	api.Inventory
 	System uint32 `cbor:"40,keyasint,omitempty"` // number of its systemFacts
@@ -29,10 +28,6 @@ type inventoryRow struct {
 // previous inventory.
 func (t *tx) putInventory(agentID string, inv *api.Inventory, known *KnownParts) {
 	key := idKey(keyInventory, agentID)
-	if !t.hasLevel(levelShared) {
-		t.putUnsharedInventory(agentID, inv)
-		return
-	}
 	var before inventoryRow
 	t.get(key, &before)
 	row := inventoryRow{Inventory: *inv.Trim()}
@@ -46,9 +41,6 @@ func (t *tx) putInventory(agentID string, inv *api.Inventory, known *KnownParts)
 	}
 	if row.System != 0 {
 		setFacts(&row.Inventory, &systemFacts{})
-	}
-	if !t.hasLevel(levelImages) {
-		row.Images = nil
 	}
 	if len(row.Images) > 0 {
 		row.ImageSet = t.acquireSharedRow(sharedRow{Images: row.Images})
@@ -73,7 +65,7 @@ func (t *tx) putInventory(agentID string, inv *api.Inventory, known *KnownParts)
 // deleteInventory deletes the inventory of an agent that leaves the cluster.
 func (t *tx) deleteInventory(agentID string) {
 	var row inventoryRow
-	if t.hasLevel(levelShared) && t.get(idKey(keyInventory, agentID), &row) {
+	if t.get(idKey(keyInventory, agentID), &row) {
 		t.delete(idKey(keyInventory, agentID))
 		t.machine.index.noteScan(agentID, nil)
 		t.releaseSharedRows(&row)

@@ -13,7 +13,7 @@ import (
 // TestInventoryIsKeptWithinBounds checks that the newest successful scan of a
 // machine is stored, within its limits.
 func TestInventoryIsKeptWithinBounds(t *testing.T) {
-	r := scans(t, levelShared)
+	r := fleet(t)
 	scan := CreateRollout{ID: "s1", Kind: api.KindScan, Selector: api.Selector{Agents: []string{"a1"}}}
 	r.must(scan, lease("a1", "s1:a1"))
 	_, ok := r.Inventory("a1")

@@ -18,7 +18,7 @@ type KnownParts struct {
 // first report fails with CodeStale. The caller must then propose the full reports.
 func (m *Machine) AbbreviateReports(agentID string, reports []api.Report) AgentReports {
 	whole := AgentReports{AgentID: agentID, Reports: reports}
-	if m.Level() < levelShared || len(reports) == 0 || reports[0].Inventory == nil {
+	if len(reports) == 0 || reports[0].Inventory == nil {
 		return whole
 	}
 	inv := reports[0].Inventory.Trim()
@@ -71,7 +71,7 @@ func (t *tx) checkKnownParts(known *KnownParts) *api.Error {
 		missing = missing || v == nil || v.patch == nil
 		updates++
 	})
-	if missing || updates > maxUpdates || !t.hasLevel(levelShared) {
+	if missing || updates > maxUpdates {
 		return api.Errorf(api.CodeStale, "the inventory refers to updates that are not known").WithHint("send all of it")
 	}
 	return nil

@@ -27,22 +27,14 @@ func (t *tx) putScan(agentID string, r *api.Report, known *KnownParts) {
 	}
 	inv := *r.Inventory
 	inv.Failed = time.Time{}
-	t.dropNewerScanFields(&inv)
-	switch {
-	case !t.hasLevel(levelScans):
-		inv.SelfUpgrades = ""
-		inv.Fingerprint = ""
-		if r.State == api.StateSucceeded {
-			t.putInventory(agentID, &inv, known)
-		}
-	case inv.Unknown() && inv.Pending == 0: // the scan has failed, even if an older agent reports a success
+	if inv.Unknown() && inv.Pending == 0 { // the scan has failed, even if the agent reports a success
 		t.putFailedScan(agentID, &inv, known)
-	default:
-		before := t.previouslyOutdatedPackages(agentID, &inv)
-		t.putInventory(agentID, &inv, known)
-		if before != nil {
-			t.noteLostSets(agentID, before)
-		}
+		return
+	}
+	before := t.previouslyOutdatedPackages(agentID, &inv)
+	t.putInventory(agentID, &inv, known)
+	if before != nil {
+		t.noteLostSets(agentID, before)
 	}
 }
 

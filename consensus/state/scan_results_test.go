@@ -14,7 +14,7 @@ func scheduled(agent string, inv api.Inventory) Reports {
 }
 
 func TestFailedScanKeepsTheLastAnswer(t *testing.T) {
-	r := scans(t, levelScans)
+	r := fleet(t)
 	monday := time.Date(2026, 12, 7, 0, 0, 0, 0, time.UTC)
 	good := api.Inventory{At: monday, Manager: "apt", Pending: 1, Updates: []api.PackageUpdate{{Name: "bash", Installed: "1", Candidate: "2"}}}
 	broken := api.Inventory{At: monday.Add(time.Hour), Manager: "apt", Problem: "E: Malformed entry"}
@@ -34,13 +34,10 @@ func TestFailedScanKeepsTheLastAnswer(t *testing.T) {
 	require.Empty(t, after(api.Inventory{At: monday, Manager: "apt"}).Updates)
 
 	r.refuses(api.CodeNotFound, scheduled("stranger", good))
-	scans(t, levelImages).refuses(api.CodeInvalid, scheduled("a1", good))
 }
 
-func TestUncheckedSourcesAreKeptFromTheirLevel(t *testing.T) {
-	for _, level := range []int{LevelBlocks, Level} {
-		r := heldAt(t, level, 1)
-		r.must(scheduled(agentName(0), api.Inventory{At: r.now, Manager: "apt", Indexes: []api.PackageIndex{{URL: debianIndex, Unchecked: true}}}))
-		require.Equal(t, level == Level, r.Machine.index.systems[0].Indexes[0].Unchecked)
-	}
+func TestUncheckedSourcesAreKept(t *testing.T) {
+	r := held(t, 1)
+	r.must(scheduled(agentName(0), api.Inventory{At: r.now, Manager: "apt", Indexes: []api.PackageIndex{{URL: debianIndex, Unchecked: true}}}))
+	require.True(t, r.Machine.index.systems[0].Indexes[0].Unchecked)
 }

@@ -13,14 +13,6 @@ import (
 	"redflag/internal/testing/tier"
 )
 
-// scans returns a fleet whose nodes all know level.
-func scans(tb testing.TB, level int) *rig {
-	tb.Helper()
-	r := fleet(tb)
-	r.must(Announce{NodeID: "n1", Level: level})
-	return r
-}
-
 // scan stores the inventory of an agent.
 func (r *rig) scan(agent string, inv *api.Inventory) {
 	r.Helper()
@@ -36,7 +28,7 @@ func sampleInventory(updates ...api.PackageUpdate) *api.Inventory {
 	return &api.Inventory{
 		At: epoch, OS: api.OSFacts{ID: "debian", Version: "12", Name: "Debian GNU/Linux 12", Kernel: "6.1.0-40-amd64", Arch: "amd64"},
 		Artifacts: []api.Installed{{Name: "app", Version: "1.0.0"}}, Manager: "apt", Refreshed: epoch.Add(-time.Hour), Updates: updates,
-		Pending: len(updates), Security: 1, Problem: "none", Sources: []string{"deb.example.org"},
+		Pending: len(updates), Security: 1, Sources: []string{"deb.example.org"},
 		Indexes: []api.PackageIndex{{URL: "http://deb.example.org/dists/stable/InRelease", Lists: []string{"main/binary-amd64/Packages"}}},
 		Reboot:  "a new kernel", Services: []string{"ssh.service"},
 	}
@@ -73,7 +65,7 @@ func (r *rig) since(name, installed string) (since time.Time) {
 // Inventories come back as they were, and what they have in common is stored once, until no
 // agent has it.
 func TestInventoriesShareUpdates(t *testing.T) {
-	r := scans(t, levelShared)
+	r := fleet(t)
 	openssl, bash := sampleUpdate("openssl", "1", "3"), sampleUpdate("bash", "5", "6")
 	r.scan("a1", sampleInventory(openssl, bash))
 	first := r.now
@@ -115,7 +107,7 @@ func TestInventoriesShareUpdates(t *testing.T) {
 
 // An entry names what the state has, instead of repeating it, and has the same effect.
 func TestAbbreviatedInventories(t *testing.T) {
-	whole, short := scans(t, levelShared), scans(t, levelShared)
+	whole, short := fleet(t), fleet(t)
 	var updates []api.PackageUpdate
 	for i := range 150 {
 		updates = append(updates, sampleUpdate(fmt.Sprintf("p%d", i), "1", "2"))
@@ -148,30 +140,6 @@ func TestAbbreviatedInventories(t *testing.T) {
 	require.Equal(t, done.Inventory, got)
 }
 
-// While a node has an older version, inventories are stored in its form. They stay readable.
-func TestInventoriesOfEarlierVersions(t *testing.T) {
-	r := scans(t, levelShared-1)
-	openssl := sampleUpdate("openssl", "1", "3")
-	openssl.Security = true
-	many := []api.PackageUpdate{openssl}
-	for i := range maxOldUpdates {
-		many = append(many, sampleUpdate(fmt.Sprintf("p%d", i), "1", "2"))
-	}
-	r.scan("a1", sampleInventory(many...))
-	require.Zero(t, r.sharedRows())
-	old := r.rows()[string(idKey(keyInventory, "a1"))]
-	require.Less(t, len(old), 256*40, "older nodes know no addresses and hashes")
-	r.must(Announce{NodeID: "n1", Level: levelShared})
-	inv, ok := r.Inventory("a1")
-	require.True(t, ok)
-	require.Len(t, inv.Updates, maxOldUpdates)
-	require.Equal(t, api.PackageUpdate{Name: "openssl", Installed: "1", Candidate: "3", Security: true}, inv.Updates[0])
-	require.Equal(t, "debian", inv.OS.ID)
-	require.Equal(t, []string{"deb.example.org"}, inv.Sources)
-	r.scan("a1", sampleInventory(openssl))
-	require.Equal(t, 2, r.sharedRows())
-}
-
 // The largest inventory that Trim leaves fits into an entry.
 func TestLargestInventoryFits(t *testing.T) {
 	long := strings.Repeat("x", 1000)
@@ -198,7 +166,7 @@ func TestInventoriesAreCompact(t *testing.T) {
 	tier.Computes(t)
 	const agents, pending, packages = 800, 150, 600 // of 10,000 agents each needs less
 	r := newRig(t)
-	r.must(token("t1", api.TokenAgent, agents, nil), Announce{NodeID: "n1", Level: levelShared})
+	r.must(token("t1", api.TokenAgent, agents, nil))
 	for i := range agents {
 		r.must(enrol(agentName(i), "eu", "t1", nil))
 	}
@@ -237,15 +205,11 @@ func TestInventoriesAreCompact(t *testing.T) {
 	require.Equal(t, agents*pending, updates)
 }
 
-// TestInventoriesShareImages stores the images of machines from the level on that knows them.
+// TestInventoriesShareImages stores the images of machines once.
 func TestInventoriesShareImages(t *testing.T) {
 	with := sampleInventory()
 	with.Images = []api.MachineImage{{Name: "docker.io/library/debian:12", Digest: "sha256:" + hexDigest("debian")}}
-	r := scans(t, levelShared)
-	r.scan("a1", with)
-	got, _ := r.Inventory("a1")
-	require.Equal(t, sampleInventory(), got, "older nodes would drop them")
-	r.must(Announce{NodeID: "n1", Level: levelImages})
+	r := fleet(t)
 	r.scan("a1", with)
 	r.scan("a2", with)
 	require.Equal(t, 2, r.sharedRows(), "one system and one set of images")

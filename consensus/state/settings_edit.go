@@ -57,9 +57,7 @@ func (e EditSettings) edit(t *tx) *api.Error {
 		edit := settingEdit{key: k, value: v}
 		if v != "" && e.For > 0 {
 			edit.expires = t.now.Add(e.For)
-			if t.hasLevel(levelLasting) {
-				edit.lasting = row.permanentValue(k)
-			}
+			edit.lasting = row.permanentValue(k)
 		}
 		edits = append(edits, edit)
 	}
@@ -122,7 +120,7 @@ func (e EditSettings) undo(t *tx) *api.Error {
 	if done.UndoneBy != 0 {
 		return api.Errorf(api.CodeConflict, "change %d was undone by change %d", e.Undoes, done.UndoneBy)
 	}
-	if done.isExpiry() && t.hasLevel(levelLasting) {
+	if done.isExpiry() {
 		return api.Errorf(api.CodeConflict, "change %d is the end of a temporary value", e.Undoes).WithHint("set that value again")
 	}
 	layer, err := api.ParseSettingsLayer(done.Layer)

@@ -221,9 +221,7 @@ func (t *tx) editSettings(layer api.SettingsLayer, edits []settingEdit, change a
 // bumpSettingsVersion makes an agent fetch its settings again, by raising their version. It is called when the agent's
 // labels or region change, because other settings may then apply.
 func (t *tx) bumpSettingsVersion(row *agentRow) {
-	if t.hasLevel(LevelStops) {
-		row.Settings = t.index
-	}
+	row.Settings = t.index
 }
 
 // cloneMap returns a copy of m that is not nil.
@@ -272,7 +270,7 @@ func (m *Machine) SettingsFor(t api.SettingsTarget) api.Settings {
 	for k, v := range best {
 		out.Values[k] = v.Value
 	}
-	if _, frozen := best[api.SettingFreeze]; frozen && m.Level() >= LevelStops {
+	if _, frozen := best[api.SettingFreeze]; frozen {
 		out.Values[api.SettingFreeze] = allFreezes(layers)
 	}
 	return out

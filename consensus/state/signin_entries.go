@@ -135,7 +135,7 @@ func (p *Provider) mayBeReplay(get getter, token *idtoken.Token) bool {
 	if !issued.After(head.Forgotten) {
 		return true
 	}
-	return p.acceptsUntilExpiry(token) && issued.Before(lastRestore(get, levelJobs).At)
+	return p.acceptsUntilExpiry(token) && issued.Before(lastRestore(get).At)
 }
 
 func errBadToken(format string, args ...any) *api.Error {

@@ -26,9 +26,8 @@ type Provider struct {
 	// become invalid when the provider is configured again.
 	Index      uint64               `cbor:"2,keyasint"`
 	Statements map[string]Statement `cbor:"3,keyasint,omitempty"` // by witness
-	// Extended means that the provider was configured at levelJobs or later. Only then do its rules support wildcards
-	// and merged scopes, and are unbound tokens accepted until they expire. So an upgrade alone gives nobody more
-	// access.
+	// Extended means that the provider's rules support wildcards and merged scopes, and that unbound tokens are accepted
+	// until they expire. It is false only for a migrated provider, so that an upgrade alone gives nobody more access.
 	Extended bool `cbor:"10,keyasint,omitempty"`
 	// TheftAt is when a node was last removed as stolen. The thief may have unbound tokens that were issued before then.
 	TheftAt time.Time `cbor:"11,keyasint,omitzero"`
@@ -88,19 +87,6 @@ type PutProvider struct {
 
 func (PutProvider) entryType() EntryType { return TypePutProvider }
 
-func (e PutProvider) level() int {
-	scopedAdmin := func(r api.ProviderRule) bool { return r.Role == api.OperatorAdmin && r.Scope != nil }
-	if slices.ContainsFunc(e.Provider.Rules, scopedAdmin) {
-		return levelScopes
-	}
-	p := &e.Provider
-	viewersOnly := p.ClientID == "" && p.ViewerClientID != ""
-	if viewersOnly || p.IssuerCA != "" || p.TokenURL != "" {
-		return levelIssuers
-	}
-	return LevelAccess
-}
-
 func (e PutProvider) apply(t *tx) []*api.Error { return singleResult(e.put(t)) }
 
 func (e PutProvider) put(t *tx) *api.Error {
@@ -113,11 +99,9 @@ func (e PutProvider) put(t *tx) *api.Error {
 	if err := e.checkAgainstOtherProviders(allRows[Provider](t, keyProvider)); err != nil {
 		return err
 	}
-	row := Provider{Provider: e.Provider, Index: t.index, Statements: map[string]Statement{}, Extended: t.hasLevel(levelJobs)}
-	if row.Extended {
-		if err := checkRuleWildcards(row.Rules); err != nil {
-			return err
-		}
+	row := Provider{Provider: e.Provider, Index: t.index, Statements: map[string]Statement{}, Extended: true}
+	if err := checkRuleWildcards(row.Rules); err != nil {
+		return err
 	}
 	for _, id := range row.Witnesses {
 		var n api.Node
@@ -244,7 +228,7 @@ func KeyIDs(keys []api.IssuerKey) []string {
 // theft cannot be reported after the removal.
 func (t *tx) distrustNode(node string, stolen bool) {
 	for _, p := range allRows[Provider](t, keyProvider) {
-		if stolen && p.Kind == api.ProviderUnbound && t.hasLevel(levelJobs) {
+		if stolen && p.Kind == api.ProviderUnbound {
 			p.TheftAt = t.now
 			t.put(idKey(keyProvider, p.Name), p)
 		}

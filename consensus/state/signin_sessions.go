@@ -95,10 +95,8 @@ func (t *tx) addSession(a *admission) {
 	if last.After(p.ExpiresAt) {
 		p.ExpiresAt = last
 	}
-	if t.hasLevel(levelPeople) {
-		p.PresentName = truncate(cmp.Or(a.token.Text("preferred_username"), a.token.Text("name"), p.PresentName), maxSubject)
-		p.PresentEmail = truncate(cmp.Or(a.token.Text("email"), p.PresentEmail), maxSubject)
-	}
+	p.PresentName = truncate(cmp.Or(a.token.Text("preferred_username"), a.token.Text("name"), p.PresentName), maxSubject)
+	p.PresentEmail = truncate(cmp.Or(a.token.Text("email"), p.PresentEmail), maxSubject)
 	t.put(idKey(keyPerson, p.ID), p)
 
 	var head sessionHead
@@ -227,7 +225,7 @@ func (m *Machine) UsableTokensOf(person string, now time.Time) (ids []string) {
 func (t *tx) renewsOthersCredential(have *Operator) bool {
 	renews := have.ID != "" && have.RevokedAt.IsZero()
 	foreign := have.TakenOver || have.Person != t.by.Person
-	inSession := t.by.Provider != "" && t.hasLevel(levelPeople)
+	inSession := t.by.Provider != ""
 	return renews && foreign && inSession
 }
 

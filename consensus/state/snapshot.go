@@ -38,7 +38,7 @@ func (m *Machine) Snapshot() (*Snapshot, error) {
 	return &Snapshot{index: m.Applied(), rows: all}, nil
 }
 
-// SnapshotForDowngrade takes a snapshot that an older version can restore. In the snapshot, no node has announced a
+// SnapshotForDowngrade takes a snapshot that the last release can restore. In the snapshot, no node has announced a
 // higher log level than the cluster uses. Without that change, a restore would raise the cluster's level to the level
 // that the restored node has announced, because the restore removes all other nodes.
 func (m *Machine) SnapshotForDowngrade() (*Snapshot, error) {

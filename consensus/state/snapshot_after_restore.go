@@ -90,7 +90,7 @@ func (t *tx) resendRunningCommands(a *activeRollout) {
 // reports whether it has restarted the timeout. A stopped rollout sends no commands, so the agent has had no chance
 // to repeat the result.
 func (t *tx) extendTimeoutForLostResult(a *activeRollout, ordinal uint32) bool {
-	if !t.hasLevel(levelLostResults) || a.stopMessage() == "" || !a.row.closedAt().IsZero() || a.cancelRequested(ordinal) {
+	if a.stopMessage() == "" || !a.row.closedAt().IsZero() || a.cancelRequested(ordinal) {
 		return false
 	}
 	restored := t.lastRestore().At
@@ -159,10 +159,9 @@ func (e RecordRestore) adoptCA(t *tx) {
 	t.putCluster(c)
 }
 
-// lastRestore returns the cluster's last restore from a backup. It returns the zero Restore if there was none, or if
-// the cluster's log level is below levelRestores (older versions).
-func lastRestore(get func(key []byte, v any) bool, level int) (r Restore) {
-	if level < levelRestores || !get(keyRestore, &r) {
+// lastRestore returns the cluster's last restore from a backup. It returns the zero Restore if there was none.
+func lastRestore(get func(key []byte, v any) bool) (r Restore) {
+	if !get(keyRestore, &r) {
 		return Restore{}
 	}
 	if e, ok := loadEvent(get, restoreEvent.key()); ok && e.ResolvedAt.IsZero() {
@@ -171,10 +170,10 @@ func lastRestore(get func(key []byte, v any) bool, level int) (r Restore) {
 	return r
 }
 
-func (t *tx) lastRestore() Restore { return lastRestore(t.get, t.machine.Level()) }
+func (t *tx) lastRestore() Restore { return lastRestore(t.get) }
 
 // LastRestore returns the last restore of the cluster, or the zero Restore.
-func (m *Machine) LastRestore() Restore { return lastRestore(m.read, m.Level()) }
+func (m *Machine) LastRestore() Restore { return lastRestore(m.read) }
 
 // holdAfterRestore marks the desired version d as not due if d would replace an installed version because of a
 // decision from before a restore. Operators may have reversed that decision after the backup. The hold ends when an
@@ -183,7 +182,7 @@ func (m *Machine) holdAfterRestore(d *api.Desired) {
 	if !d.Due || d.Installed == "" || (d.Installed == d.Version && !d.Undo) {
 		return
 	}
-	if r := lastRestore(m.readLocked, m.Level()); r.Event != 0 && (d.Undo || d.Since.Before(r.At)) {
+	if r := lastRestore(m.readLocked); r.Event != 0 && (d.Undo || d.Since.Before(r.At)) {
 		d.Due = false
 		d.Reason = restoreReason + ", and the event of that is not resolved"
 	}
@@ -201,7 +200,7 @@ func (t *tx) addSignedArtifacts(file []byte) {
 		if t.get(key, &api.Artifact{}) || t.isWithdrawn(v.Name, v.Version) {
 			continue
 		}
-		if a, _, err := SignedArtifact(file, v.Name, v.Version, t.machine.Level()); err == nil && (PublishArtifact{Artifact: a}).validate() == nil {
+		if a, _, err := SignedArtifact(file, v.Name, v.Version); err == nil && (PublishArtifact{Artifact: a}).validate() == nil {
 			a.PublishedAt = t.now
 			t.put(key, a)
 		}

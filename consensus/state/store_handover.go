@@ -38,9 +38,6 @@ func (t *tx) setLabels(row *agentRow, labels map[string]string) {
 }
 
 func (t *tx) recordFormerValue(row *agentRow, key, value string) {
-	if !t.hasLevel(levelScopes) {
-		return
-	}
 	values := slices.DeleteFunc(slices.Clone(row.Former[key]), func(f formerValue) bool { return f.Value == value })
 	values = append(values, formerValue{value, t.now})
 	if len(values) > maxFormerValues {

@@ -69,8 +69,8 @@ type activeRollout struct {
 	cancels *roaring.Bitmap // open, and an operator wants to cancel them
 	refused *roaring.Bitmap // open, and the agent has refused to cancel them
 	offline *roaring.Bitmap // unfinished, and the agent was offline when the leader last looked
-	// current has the members of the open wave, including the offline ones. It is nil in the last wave, and in a wave
-	// that opened while the cluster's log level was below LevelEvidence (older versions).
+	// current has the members of the open wave, including the offline ones. It is nil in the last wave, and may be
+	// nil in a migrated rollout.
 	current *roaring.Bitmap
 	// early, displaced and standIns mirror Early, Yielded and StandIns of progressRow.
 	early     []uint32

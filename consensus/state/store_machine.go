@@ -117,7 +117,7 @@ func (m *Machine) load() error {
 	if err != nil {
 		return err
 	}
-	levels := levelsRow{Level: 1}
+	levels := levelsRow{Level: noLevel}
 	if _, err := getRow(m.db, keyLevels, &levels); err != nil {
 		return err
 	}
@@ -131,8 +131,9 @@ func (m *Machine) load() error {
 }
 
 // Apply applies entries in order and returns one Result for each. It skips entries that are already applied; their
-// Result contains only the index. After an error the node must stop. The error wraps ErrCorrupt if this version
-// cannot apply an entry, and otherwise comes from the disk. The entries before the failed entry stay applied.
+// Result contains only the index. After an error the node must stop. The error wraps ErrCorrupt or
+// ErrBelowFloor if this version cannot apply an entry, and otherwise comes from the disk. The entries before the failed
+// entry stay applied.
 func (m *Machine) Apply(entries ...Entry) ([]Result, error) {
 	results := make([]Result, 0, len(entries))
 	for _, e := range entries {
@@ -162,39 +163,51 @@ func (m *Machine) apply(e Entry) (Result, error) {
 	if e.Index <= m.applied.Load() {
 		return result, nil
 	}
-	if err := m.Err(); err != nil {
-		return result, err
+	if IsBelowFloor(m.Level()) {
+		return result, ErrBelowFloor
 	}
 	now, b, err := decodeEntry(e.Data)
 	if err != nil {
 		return result, err
 	}
+	err = m.transact(e.Index, now, func(t *tx) { result = t.applyBody(b) })
+	return result, err
+}
+
+// applyBody applies a decoded entry, unless it lacks the signature of an operator.
+func (t *tx) applyBody(b body) Result {
+	if refused := t.checkUnsignedEntry(b); refused != nil {
+		t.auditRefusal("the leader", "unsigned change", b.entryType(), refused.Code)
+		return Result{Index: t.index, Errors: singleResult(refused)}
+	}
+	errs := b.apply(t)
+	return Result{Index: t.index, Errors: errs, Parts: t.parts, Outcomes: t.outcomes}
+}
+
+// transact makes the change of one log entry, and commits it.
+func (m *Machine) transact(index uint64, now time.Time, change func(*tx)) error {
+	if err := m.Err(); err != nil {
+		return err
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.closed {
-		return result, ErrClosed
+		return ErrClosed
 	}
 	t := &tx{
-		machine: m, batch: m.db.NewIndexedBatch(), index: e.Index, now: now,
+		machine: m, batch: m.db.NewIndexedBatch(), index: index, now: now,
 		progress: map[string]*progressRow{}, offline: map[string]*activeRollout{}, assigned: map[*assignment]bool{},
 	}
-	if refused := t.checkUnsignedEntry(b); refused != nil {
-		t.auditRefusal("the leader", "unsigned change", b.entryType(), refused.Code)
-		result.Errors = singleResult(refused)
-	} else {
-		result.Errors = b.apply(t)
-	}
-	result.Parts = t.parts
-	result.Outcomes = t.outcomes
+	change(t)
 	if err := t.commit(); err != nil {
 		m.fail(err)
-		return result, err
+		return err
 	}
 	if t.level > 0 {
 		m.level.Store(int64(t.level))
 	}
-	m.applied.Store(e.Index)
-	return result, nil
+	m.applied.Store(t.index)
+	return nil
 }
 
 // Applied returns the log index of the last applied entry.

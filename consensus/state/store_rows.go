@@ -117,8 +117,7 @@ type rolloutRow struct {
 	Undoes string `cbor:"20,keyasint,omitempty"`
 	// PerAgent means that a rollback changes each agent's assignment once that agent has rolled back.
 	PerAgent bool `cbor:"21,keyasint,omitempty"`
-	// Stops means that the rollout follows the rules that log level LevelStops introduced. It is true for all
-	// unfinished rollouts once the cluster has reached that level.
+	// Stops is true for every unfinished rollout; see endedBeforeStops.
 	Stops bool `cbor:"22,keyasint,omitempty"`
 	// Renews means that the rollout gets another period instead of expiring, for as long as it has work. RenewedAt is
 	// when the rollout last got another period.
@@ -128,8 +127,7 @@ type rolloutRow struct {
 	ExpiredStopped bool `cbor:"25,keyasint,omitempty"`
 	// Because is the reason that the operator has given.
 	Because string `cbor:"26,keyasint,omitempty"`
-	// Assigns means that an update of the agent follows the rules of an install. It is never set for an update that
-	// was created while the cluster's log level was below LevelAgentUpdates (older versions).
+	// Assigns means that an update of the agent follows the rules of an install. A migrated update may lack it.
 	Assigns bool `cbor:"27,keyasint,omitempty"`
 	// OnlyNewer is copied to each command; see api.Command.
 	OnlyNewer bool `cbor:"28,keyasint,omitempty"`
@@ -364,7 +362,7 @@ func (r *rolloutRow) latestTry(agentID, region string, x *executionRow) api.Comm
 }
 
 // failure returns why a command failed. For a missed deadline it builds the message, unless the row has one. Only
-// rows that older versions wrote (at log levels below levelCodes) have that message.
+// migrated rows have that message.
 func (x *executionRow) failure() *api.Failure {
 	if x.Failure == nil || x.Failure.Class != api.ErrorDeadline || x.Failure.Message != "" {
 		return x.Failure
@@ -425,7 +423,7 @@ func (r *rolloutRow) stateOf(x *executionRow) api.State {
 	switch {
 	case x != nil && x.State != api.StatePending:
 		return x.State
-	case !r.CancelledAt.IsZero() && (!r.Stops || r.ExpiredAt.IsZero()):
+	case !r.CancelledAt.IsZero() && (r.endedBeforeStops() || r.ExpiredAt.IsZero()):
 		return api.StateCancelled
 	case !r.ExpiredAt.IsZero():
 		return api.StateTimedOut

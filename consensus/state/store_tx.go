@@ -29,7 +29,9 @@ type tx struct {
 	level    int                  // the new entry level of the cluster, if it changes
 	by       Operator             // who has signed the entry; zero if nobody has
 	outcomes []Outcome
-	err      error
+	// storedLevel is the level of an entry that the migration applies, and otherwise 0; see stored_tail.go.
+	storedLevel int
+	err         error
 }
 
 // fail records the first disk error.

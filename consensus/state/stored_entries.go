@@ -37,3 +37,21 @@ func (e ChangeSettings) apply(t *tx) []*api.Error {
 	t.putLayer(api.SettingsLayer{}, row)
 	return singleResult(nil)
 }
+
+// retryAfterDowngrade gives a command another try if its agent was downgraded after receiving the command. It reports
+// whether it added a try. An agent of 0.3.0 or earlier cannot wait for permission to begin, and reports that the
+// deadline has passed instead. Only nodes of 1.2.0 and earlier mark such reports, so this rule goes with their level.
+func (t *tx) retryAfterDowngrade(agentID string, r *api.Report) bool {
+	if r.State != api.StateFailed || r.Failure == nil || r.Failure.Class != api.ErrorDeadline {
+		return false
+	}
+	c, err := t.loadCommand(agentID, r.CommandID)
+	if err != nil || c.row == nil || c.active == nil || c.state().Terminal() || c.state() == api.StatePending {
+		return false
+	}
+	if row := c.row; !row.Evidence.Announces || !c.rollout.closedAt().IsZero() || !row.CancelAt.IsZero() || !row.mayGiveBack() {
+		return false
+	}
+	t.putExecution(c, t.nextTryRow(c, c.row, tryRow{GivenBack: true}))
+	return true
+}

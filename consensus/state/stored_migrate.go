@@ -3,21 +3,50 @@ package state
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
+	"time"
 
 	"redflag/api"
 )
 
-// migrateToCodes converts the rows that older versions wrote, when the cluster's log level reaches levelCodes. from
-// is the previous level. Every node runs it at the same entry. So it also removes the differences between nodes whose
-// versions stored different texts.
-func (t *tx) migrateToCodes(from int) {
-	t.migrateHalts()
-	// In older versions (log levels below LevelTokenLimits) a machine chose its labels freely, and existing tokens
-	// must keep allowing that. Level 1 is skipped because it means that the cluster is just being created: every
-	// released version raises the level immediately.
-	if from > 1 && from < LevelTokenLimits {
-		t.migrateTokens()
-	}
+// The levels below Floor at which rows or rules have changed in a way that the migration must know.
+const (
+	levelAssignments = 6  // after 0.1.0: versions stay assigned, waves are drawn by a hash, and tokens limit labels
+	levelCodes       = 9  // 0.3.0: codes instead of sentences say why a rollout has halted
+	levelTotals      = 10 // 0.4.0: the transfer totals of a rollout have more counters
+	levelStops       = 11 // 1.0.0: a pause, halt or abort applies to an assignment with all of its rollouts
+	levelBlocks      = 12 // 1.1.0: a stopped patch set blocks its versions, and providers are Extended
+)
+
+// MigrateRows converts the rows of a state below Floor, and raises it to Level. The applied index stays, so that
+// ApplyStored can continue with the log; EndStoredLevel completes the conversion. The result is not the same on all nodes, so only one node may do this, and
+// must begin an epoch afterwards.
+func (m *Machine) MigrateRows(now time.Time) error {
+	return m.convert(now, func(t *tx) {
+		levels := t.levels()
+		if levels.Level < levelAssignments {
+			t.migrateTokens()
+		}
+		if levels.Level < levelCodes {
+			t.migrateHalts()
+		}
+		if levels.Level < levelTotals {
+			t.migrateTotals()
+		}
+		if levels.Level < levelStops {
+			t.migrateStops()
+		}
+		levels.Level = Level
+		t.putLevels(levels)
+	})
+}
+
+// convert changes rows between two log entries. The change counts as later than the last entry, but uses up no index.
+func (m *Machine) convert(now time.Time, change func(*tx)) error {
+	return m.transact(m.Applied()+1, now, func(t *tx) {
+		change(t)
+		t.index--
+	})
 }
 
 // migrateHalts replaces the reason texts of halted rollouts with codes.
@@ -91,11 +120,35 @@ func (t *tx) migrateTotals() {
 			var row executionRow
 			err := unmarshal(value, &row)
 			if region := p.Regions[x.agents[binary.BigEndian.Uint32(key[len(prefix):])].region]; region != nil && row.Transfer != nil {
-				region.Transfer.Add(fallbackAndSavedBytes(row.Transfer))
+				counted := countedTransfer(&row)
+				region.Transfer.Add(api.Transfer{FromFallback: counted.FromFallback, Saved: counted.Saved})
 			}
 			return true, err
 		})
 		t.put(key, p)
+	}
+}
+
+// migrateBlocks blocks the package versions of each set that is paused, or has halted because of failures. Aborted
+// sets get no block. Each set counts as published when its first rollout was created. So a set that a person has rolled out after another
+// set was stopped is not held back.
+func (t *tx) migrateBlocks() {
+	t.deleteBlocks()
+	for _, a := range t.machine.index.assignments { // sorted from newest to oldest
+		if !a.isPatchSet() {
+			continue
+		}
+		t.put(idKey(keySet, a.row.Version), setRow{Published: a.row.Index})
+		a.row.Scope = loadSigner(t.get, a.row.CreatedBy).Scope
+		t.putAssignment(a)
+		t.blockStoppedSet(a, a.row.Scope)
+	}
+}
+
+// deleteBlocks deletes the blocks that today's rules have made of rows or entries from below levelBlocks.
+func (t *tx) deleteBlocks() {
+	for _, b := range slices.Clone(t.machine.index.blocks) {
+		t.deleteBlock(b)
 	}
 }
 
@@ -111,6 +164,7 @@ func (t *tx) eachRow(kind byte, fn func(key, value []byte) error) {
 // parseHalt parses the sentence in which older versions stored why a rollout halted, and returns the cause and the
 // numbers. It returns nil if an operator wrote the text.
 func parseHalt(reason string) *haltRow {
+	const textFailedOld = "wave %d: %d of %d ended agents failed, more than %d %%"
 	for text, cause := range map[string]haltCause{textFailed: haltFailed, textFailedOld: haltFailed, textUnsuccessful: haltUnsuccessful} {
 		h := haltRow{Cause: cause}
 		if n, _ := fmt.Sscanf(reason, text, &h.Wave, &h.Agents, &h.Of, &h.Percent); n == 4 {
@@ -118,20 +172,4 @@ func parseHalt(reason string) *haltRow {
 		}
 	}
 	return nil
-}
-
-// migrateRows converts the stored rows when the cluster's level rises from before to after.
-func (t *tx) migrateRows(before, after int) {
-	if before < levelCodes && after >= levelCodes {
-		t.migrateToCodes(before)
-	}
-	if before < levelTotals && after >= levelTotals {
-		t.migrateTotals()
-	}
-	if before < LevelStops && after >= LevelStops {
-		t.migrateStops()
-	}
-	if before < LevelBlocks && after >= LevelBlocks {
-		t.migrateBlocks()
-	}
 }

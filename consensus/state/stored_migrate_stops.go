@@ -12,7 +12,7 @@ import (
 	"redflag/api"
 )
 
-// migrateStops converts the rows of older versions when the cluster's log level reaches LevelStops. Pauses, halts,
+// migrateStops converts the rows from below levelStops. Pauses, halts,
 // aborts and plans move from rollouts to assignments (the lasting records of which version machines should have).
 // Failed machines are recorded as broken.
 func (t *tx) migrateStops() {
@@ -96,37 +96,44 @@ func (t *tx) pausesInAudit() map[string]bool {
 	return paused
 }
 
-// migrateRollout converts an unfinished rollout of an older version when the cluster's log level reaches LevelStops.
+// migrateRollout converts an unfinished rollout from below levelStops.
 // If a failed machine keeps the rollout from continuing in its site, the machine is recorded as broken.
 func (t *tx) migrateRollout(a *activeRollout) {
 	// If a request had no expiry, nodes chose either this value or api.DefaultExpiry.
 	const withDataCap = api.Duration(45 * 24 * time.Hour)
 	row := &a.row
-	turns := maps.Clone(a.turns)
 	chosen := row.Plan.Expiry == api.DefaultExpiry || row.Plan.Expiry == withDataCap
 	row.Stops = true
 	row.Renews = row.Kind == api.KindInstall && (chosen || (row.FollowUpOf != "" && row.RetryOf == ""))
 	t.put(idKey(keyRollout, row.ID), row)
-	for ordinal, held := range turns {
-		if held.stuck != "" && t.machine.index.all.Contains(ordinal) {
-			t.setBroken(row.Artifact, ordinal, &brokenRow{Groups: held.groups, Lost: held.lost, Rollback: row.Kind == api.KindRollback})
-		}
-	}
+	broken := map[uint32]*brokenRow{}
 	var retried []uint32
 	t.eachExecution(row.ID, func(ordinal uint32, x *executionRow) {
-		a.updateWatchedSets(ordinal, x)
+		if len(x.Groups) > 0 && x.stopsItsGroups() && t.machine.index.all.Contains(ordinal) {
+			broken[ordinal] = &brokenRow{Groups: x.Groups, Lost: x.Evidence.Concern == api.ConcernLost, Rollback: row.Kind == api.KindRollback}
+		}
 		if x.State == api.StatePending && len(x.Groups) > 0 {
 			retried = append(retried, ordinal)
 		}
 	})
+	for _, ordinal := range slices.Sorted(maps.Keys(broken)) {
+		t.setBroken(row.Artifact, ordinal, broken[ordinal])
+	}
 	// An agent that waits for a retry gives up its slot under the concurrency limit (its turn).
 	for _, ordinal := range retried {
 		t.freeTurn(a, ordinal)
 	}
 }
 
-// migrateAssignment converts an assignment (the record of which version machines should have) when the cluster's log
-// level reaches LevelStops. It fills in the new fields from the assignment's rollouts. If one of these rollouts was
+// stopsItsGroups reports whether a command that still holds its turn made the rest of its groups wait below levelStops.
+// A command that is pending or was replaced holds its turn only if an earlier try has failed.
+func (x *executionRow) stopsItsGroups() bool {
+	replaced := x.State == api.StateCancelled && x.ReplacedBy != ""
+	return x.countsAsFailure() || x.State == api.StatePending || replaced
+}
+
+// migrateAssignment converts an assignment (the record of which version machines should have) from below
+// levelStops. It fills in the new fields from the assignment's rollouts. If one of these rollouts was
 // stopped, it stops the assignment too.
 func (t *tx) migrateAssignment(a *assignment, rollouts []*storedRollout, pauses map[string]bool) {
 	x := t.machine.index
@@ -166,7 +173,7 @@ func (t *tx) migrateAssignment(a *assignment, rollouts []*storedRollout, pauses 
 		})
 	}
 	if first == nil { // the original rollout has been deleted from the history
-		members.Or(x.coveredAgents(a))
+		members.Or(x.coveredBeforeStops(a))
 		a.done.Or(members)
 		t.recreateDeletedRollout(a)
 	} else {
@@ -183,6 +190,16 @@ func (t *tx) migrateAssignment(a *assignment, rollouts []*storedRollout, pauses 
 		stop = &stopRow{State: api.RolloutPaused, Halt: &haltRow{Cause: haltReplaced, By: replacedBy}}
 	}
 	t.migrateActiveRollouts(a, stop, rolledBack && !x.isOnlyVersion(a))
+}
+
+// coveredBeforeStops returns the agents that should have an assigned version below levelStops. Unlike today, these
+// include the reached agents that no longer match the selector.
+func (x *index) coveredBeforeStops(a *assignment) *roaring.Bitmap {
+	reached := roaring.AndNot(a.reached, a.excluded)
+	for _, s := range a.row.Without {
+		reached.AndNot(roaring.AndNot(x.selectAgents(s), a.kept))
+	}
+	return roaring.Or(reached, x.coveredAgents(a))
 }
 
 // stop returns how and why a rollout was stopped, or nil if it was not. paused is true if the audit log shows that an

@@ -1,11 +1,6 @@
 package state
 
-import (
-	"cmp"
-	"regexp"
-
-	"redflag/api"
-)
+import "regexp"
 
 // datedSet matches the name that a policy gives to a patch set and its rollout: a date, followed by the policy's
 // name.
@@ -23,42 +18,9 @@ func (s *patchSet) approvingPolicy(rolloutID, name string) string {
 	return ""
 }
 
-// migrateBlocks converts the stored patch set rollouts when the cluster reaches the log level LevelBlocks. It
-// blocks the package versions of each set that is paused, or has halted because of failures. Aborted sets get no block.
-// Each set counts as published when its first rollout was created. So a set that a person has rolled out after another
-// set was stopped is not held back.
-func (t *tx) migrateBlocks() {
-	for _, a := range t.machine.index.assignments { // sorted from newest to oldest
-		if !a.isPatchSet() {
-			continue
-		}
-		t.put(idKey(keySet, a.row.Version), setRow{Published: a.row.Index})
-		a.row.Scope = loadSigner(t.get, a.row.CreatedBy).Scope
-		a.overlaid.Clear()
-		t.putAssignment(a)
-		t.blockStoppedSet(a, a.row.Scope)
-	}
-}
+// replacedWave ends the reason with which 0.4.0 paused a rollout after a newer version had replaced all commands of its wave.
+const replacedWave = " on all agents of its wave; to resume would skip that wave"
 
-// markOverlaidSets records the patch sets that an agent still has although it now reports another set as installed.
-// Installing those sets again would change nothing. The function is used only while the cluster's log level is
-// below LevelBlocks (older versions).
-func (t *tx) markOverlaidSets(r *rolloutRow, ordinal uint32) {
-	x := t.machine.index
-	for _, a := range x.assignments {
-		if !a.isPatchSet() || r.Artifact != a.row.Artifact || !r.Kind.ChangesMachine() {
-			continue
-		}
-		other := a.row.Version != cmp.Or(r.Version, r.Undoes)
-		overlays := other && (r.Kind == api.KindRollback || x.decisionIndex(r) < a.row.Index) && x.hasInstalledSet(a, ordinal)
-		if (overlays && a.overlaid.CheckedAdd(ordinal)) || (!other && a.overlaid.CheckedRemove(ordinal)) {
-			t.putAssignment(a)
-		}
-	}
-}
-
-// hasOverlaidSet reports whether an agent still has a patch set although it reports another set as installed. The
-// function is used only while the cluster's log level is below LevelBlocks (older versions).
-func (a *assignment) hasOverlaidSet(ordinal uint32, d *api.Desired) bool {
-	return d.Installed != "" && !d.Damaged && a.overlaid.Contains(ordinal)
-}
+// endedBeforeStops reports whether a rollout had finished before its cluster reached levelStops. The migration leaves
+// such a rollout as it is, so it is read, and takes late reports, as it did then.
+func (r *rolloutRow) endedBeforeStops() bool { return !r.Stops }

@@ -21,23 +21,13 @@ type PublishArtifact struct {
 
 func (PublishArtifact) entryType() EntryType { return TypePublishArtifact }
 
-func (e PublishArtifact) level() int {
-	if slices.ContainsFunc(e.Artifact.Deltas, func(d api.Delta) bool { return d.Compact != nil }) {
-		return levelCompactDeltas
-	}
-	if e.Role != "" {
-		return levelRoles
-	}
-	return 1
-}
-
 func (e PublishArtifact) apply(t *tx) []*api.Error { return singleResult(e.publish(t)) }
 
 func (e PublishArtifact) publish(t *tx) *api.Error {
 	if err := e.validate(); err != nil {
 		return err
 	}
-	withdraws := t.hasLevel(LevelWithdrawals) && slices.Contains(withdrawnPaths(e.Targets.Bytes), api.TargetPath(e.Artifact.Name, e.Artifact.Version))
+	withdraws := slices.Contains(withdrawnPaths(e.Targets.Bytes), api.TargetPath(e.Artifact.Name, e.Artifact.Version))
 	if withdraws || t.isWithdrawn(e.Artifact.Name, e.Artifact.Version) {
 		return WithdrawnVersionError(e.Artifact.Name, e.Artifact.Version)
 	}

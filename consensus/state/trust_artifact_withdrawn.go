@@ -8,14 +8,10 @@ import (
 	"sync"
 
 	"redflag/api"
-	"redflag/internal/wire/protocol"
 )
 
 // A withdrawal has no entry of its own. It is part of the signed metadata of a role, so it takes effect however that
 // file arrives: alone, with a publication, or again after a restore.
-
-// LevelWithdrawals is the level from which nodes follow the withdrawals and the limits of roles in signed metadata.
-const LevelWithdrawals = protocol.LevelWithdrawals
 
 // fieldWithdrawn is the field of targets metadata that lists the paths of withdrawn versions.
 const fieldWithdrawn = "x-redflag-withdrawn"
@@ -45,7 +41,7 @@ func withdrawnPaths(file []byte) (paths []string) {
 // top-level signing role, targets, can withdraw any version. A delegated role can withdraw only versions that no
 // other role has signed.
 func (t *tx) applyWithdrawals(f roleFile) {
-	if !t.hasLevel(LevelWithdrawals) || !listsVersions(f.role) {
+	if !listsVersions(f.role) {
 		return
 	}
 	foreign := sync.OnceValue(func() map[string]bool { return t.signedByOthers(f.role) })

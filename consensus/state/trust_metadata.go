@@ -52,16 +52,6 @@ type PutTrust struct {
 
 func (PutTrust) entryType() EntryType { return TypePutTrust }
 
-func (e PutTrust) level() int {
-	if len(e.EarlierRoots) > 0 {
-		return levelRestores
-	}
-	if len(e.Roles) > 0 {
-		return levelRoles
-	}
-	return 1
-}
-
 func (e PutTrust) apply(t *tx) []*api.Error {
 	var files []roleFile
 	add := func(role string, m *Metadata) {
@@ -178,14 +168,14 @@ func (t *tx) putTrust(files []roleFile) *api.Error {
 	for _, f := range files {
 		t.applyWithdrawals(f)
 	}
-	if level := t.levels().Level; before[RoleRoot] == 0 && level >= LevelStops {
-		t.put(keyFirstLevel, level)
+	if before[RoleRoot] == 0 {
+		t.put(keyFirstLevel, t.levels().Level)
 	}
 	return nil
 }
 
-// LevelAtFirstRoot returns the log level that the cluster had when it got its first root metadata. It returns 0 if that
-// level was below LevelStops, because older versions did not record it.
+// LevelAtFirstRoot returns the log level that the cluster had when it got its first root metadata. It returns 0 if a
+// migrated state has not recorded that level.
 func (m *Machine) LevelAtFirstRoot() (level int) {
 	m.read(keyFirstLevel, &level)
 	return level

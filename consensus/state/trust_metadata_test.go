@@ -12,7 +12,7 @@ import (
 func founded(t *testing.T) *rig {
 	t.Helper()
 	r := newRig(t)
-	r.must(InitCluster{"c1", []byte("old"), []byte("old key"), []byte("online"), []byte("pkix"), digest("operator"), nil})
+	r.must(InitCluster{"c1", []byte("old"), []byte("old key"), []byte("online"), []byte("pkix"), digest("operator"), nil, 0})
 	return r
 }
 

@@ -19,7 +19,7 @@ func TestTheft(t *testing.T) {
 	}
 	both := func(a, b string) []byte { return append(ca(a), ca(b)...) }
 	r.must(
-		InitCluster{"c1", ca("first"), []byte("ca"), []byte("online"), []byte("pkix"), digest("operator"), nil},
+		InitCluster{"c1", ca("first"), []byte("ca"), []byte("online"), []byte("pkix"), digest("operator"), nil, 0},
 		PutNode{Node: api.Node{ID: "n3", Region: "eu", MeshAddr: "n3:7421", KeyID: hexDigest("n3")}},
 		PutOnlineKey{Sealed: []byte("next"), Public: []byte("next pkix")},
 		ChangeCA{Stage: api.CASpread, Authorities: both("first", "second"), SealedKey: []byte("ca"), SealedNext: []byte("ca 2")},

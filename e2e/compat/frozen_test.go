@@ -57,6 +57,9 @@ func checkFrozen(t *testing.T, file string, got map[form][]string) {
 			key, value, _ := strings.Cut(line, " = ")
 			now[key] = value
 		}
+		if !strings.Contains(file, compat.Newest) { // its data needs no migration
+			want, now = withoutIntended(f, want), withoutIntended(f, now)
+		}
 		for _, key := range compat.Differences(want, now) {
 			t.Errorf("recording %c, row %s\n\tfrozen: %s\n\ttoday:  %s", f, key, cmp.Or(want[key], "none"), cmp.Or(now[key], "none"))
 		}

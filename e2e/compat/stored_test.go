@@ -2,9 +2,6 @@ package compat_test
 
 import (
 	"bytes"
-	"crypto/ed25519"
-	"crypto/x509"
-	"encoding/pem"
 	"io"
 	"os"
 	"path/filepath"
@@ -23,25 +20,16 @@ import (
 
 // openState returns the state that today's version makes of the Raft directory of a stopped node.
 func (r recording) openState(cfg consensus.Config) *state.Machine {
-	require.NoError(r.t, consensus.Recover(cfg))
+	report, err := consensus.Recover(cfg)
+	require.NoError(r.t, err)
+	if report != nil {
+		for _, refused := range report.Refused {
+			require.Contains(r.t, refused, "no agent matches", "the releases have refused only such requests")
+		}
+	}
 	m, err := state.Open(filepath.Join(cfg.Dir, "state"))
 	require.NoError(r.t, err)
-	for _, n := range m.Nodes() {
-		file, err := os.ReadFile(filepath.Join(r.dir, n.ID, "identity", "key.pem"))
-		require.NoError(r.t, err)
-		block, _ := pem.Decode(file)
-		parsed, err := x509.ParsePKCS8PrivateKey(block.Bytes)
-		require.NoError(r.t, err)
-		key := parsed.(ed25519.PrivateKey)
-		public, err := x509.MarshalPKIXPublicKey(key.Public())
-		require.NoError(r.t, err)
-		entry, err := state.EncodeEntry(state.TypeAnnounce, cfg.Now(), state.Announce{
-			NodeID: n.ID, Level: state.Level, PublicKey: public, Signature: ed25519.Sign(key, state.LevelClaim(n.ID, state.Level)),
-		})
-		require.NoError(r.t, err)
-		require.NoError(r.t, m.Amend(entry))
-	}
-	require.Equal(r.t, state.Level, m.Level())
+	require.GreaterOrEqual(r.t, m.Level(), state.Floor)
 	return m
 }
 

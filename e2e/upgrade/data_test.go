@@ -66,8 +66,8 @@ func testStoppedCluster(t *testing.T, version string) {
 		require.NoError(t, os.Rename(r.Path("lost", "operator.json"), r.Path("eu1", "operator.json")))
 		r = r.openRestored()
 		r.checkTokens()
-		r.Run("rollout", "create", "app", "--version", "1.0.0", "--to", "agent:late", "--watch") // the payload is from the backup
-		require.Equal(t, r.appFile("kiosk-1", "versions/1.0.0"), r.appFile("late", "current"))
+		r.Run("rollout", "create", "app", "--version", "2.0.0", "--to", "agent:late", "--watch")
+		require.Equal(t, r.appFile("kiosk-1", "versions/2.0.0"), r.appFile("late", "current"))
 		r.checkInstall()
 	})
 }
@@ -91,8 +91,14 @@ func testKilledCluster(t *testing.T, version string) {
 		for _, n := range r.nodes {
 			require.NoError(t, os.RemoveAll(r.Path(n.id, "cluster", "state")))
 		}
-		r.open().checkInstall()
+		r = r.open()
+		r.checkInstall()
+		r.checkEqualStates()
 	})
+	if version != compat.Newest {
+		t.Run("several nodes", func(t *testing.T) { testSeveralNodes(t, recording.copyFor(t)) })
+		t.Run("only node", func(t *testing.T) { testOnlyNode(t, recording.copyFor(t)) })
+	}
 }
 
 // open starts the nodes and the agents, and compares all listings.

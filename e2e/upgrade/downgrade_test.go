@@ -17,7 +17,7 @@ import (
 // Nobody has made a backup before the upgrade, and at first the node cannot save its state either.
 func TestNewestReleaseRestoresWhatAnUpgradedNodeHasSaved(t *testing.T) {
 	t.Parallel()
-	old := harness.ReleasedBinary(t, lastOfLowerLevel())
+	old := harness.ReleasedBinary(t, compat.Newest)
 	m := harness.NewMesh(t)
 	today := m.Bin
 	m.Bin = old
@@ -40,7 +40,7 @@ func TestNewestReleaseRestoresWhatAnUpgradedNodeHasSaved(t *testing.T) {
 	require.Contains(t, health, "for a downgrade")
 
 	require.NoError(t, os.Remove(saved))
-	m.Eventually("the cluster uses the new level", func() bool { return usesTodaysLevel(m) })
+	m.Eventually("the cluster uses the new level", func() bool { return levelOf(m) == state.Level })
 	m.Run("settings", "set", "agent.upload_limit=9mbit")
 
 	node.Stop()
@@ -50,13 +50,4 @@ func TestNewestReleaseRestoresWhatAnUpgradedNodeHasSaved(t *testing.T) {
 	m.Retry("the old version runs again", "settings", "set", "poll.failing=400ms")
 	require.Contains(t, m.Run("settings"), "7mbit")
 	require.Equal(t, "succeeded", m.CommandOf(m.RollOut("--version", "1.0.0", "--to", "all"), "a1").State)
-}
-
-func usesTodaysLevel(m *harness.Mesh) bool {
-	file := m.Path("now.snapshot")
-	defer os.Remove(file)
-	m.Run("snapshot", "save", file)
-	_, rows, err := compat.Rows(harness.Must(os.ReadFile(file)))
-	require.NoError(m.T, err)
-	return levelIn(m.T, rows) == state.Level
 }

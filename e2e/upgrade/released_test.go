@@ -91,7 +91,13 @@ func (r released) startAgent(id string, extra ...string) *harness.Proc {
 // openNodes does what an operator must do to run today's version on the data of the nodes, and returns the nodes that serve.
 func (r released) openNodes() []node {
 	r.T.Helper()
-	r.startNodes()
+	if r.version == compat.Newest {
+		r.startNodes()
+		return r.nodes
+	}
+	r.recoverFirstNode()
+	r.nodes = r.nodes[:1]
+	r.awaitNodes()
 	return r.nodes
 }
 

@@ -34,10 +34,10 @@ const whoami = "redflag operator whoami shows the scope"
 
 // checkScoped refuses a change that is closed to scopes, or that crosses the border of the operator's.
 func (g *Guard) checkScoped(op *api.Operator, r *http.Request) error {
-	switch _, from, _ := state.RequestRule(r.Pattern); {
+	switch _, scoped, _ := state.RequestRule(r.Pattern); {
 	case op.Scope == nil:
 		return nil
-	case from == 0:
+	case !scoped:
 		return api.Errorf(api.CodeDenied, "%s may act on some agents only, and this is about the whole cluster", op.ID).WithHint(whoami)
 	}
 	body, err := readBody(r)

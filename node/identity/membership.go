@@ -290,7 +290,7 @@ func (i *Identity) CommitBootstrap(ctx context.Context, r *replica.Replica, b *B
 	_, err = r.Propose(ctx, state.TypeInitCluster, state.InitCluster{
 		ClusterID: b.ClusterID, Authorities: b.Authorities, SealedCAKey: sealedCA,
 		SealedOnlineKey: sealedOnline, OnlineKeyPublic: b.onlinePublic,
-		FounderKey: b.founder.Public(),
+		FounderKey: b.founder.Public(), Level: state.Level,
 	})
 	if err != nil {
 		return fmt.Errorf("commit new cluster: %w", err)
@@ -304,16 +304,6 @@ func (i *Identity) CommitBootstrap(ctx context.Context, r *replica.Replica, b *B
 	})
 	if err != nil {
 		return fmt.Errorf("commit first node: %w", err)
-	}
-	// The operator's first request may need the level, which the node can announce only now.
-	for changed := r.Cluster.Changed(); r.State().LevelOfNode(i.cfg.ID) == 0; changed = r.Cluster.Changed() {
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(time.Minute):
-			return errors.New("announce the level of the first node: the log accepts no entries; is the disk full?")
-		}
 	}
 	if err := i.writeCredential(Credential{Key: &b.founder}, b.Authorities); err != nil {
 		return err

@@ -1,7 +1,6 @@
 package members
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"net/http"
 	"slices"
@@ -124,7 +123,7 @@ func (m *Members) EnrolAgent(r *http.Request, req api.EnrolAgentRequest) (any, e
 	if err := m.checkToken(r, api.TokenAgent, req.TokenID, secret); err != nil {
 		return nil, err
 	}
-	if token, ok := m.replica.State().Token(req.TokenID); ok && m.replica.State().Level() >= state.LevelTokenLimits {
+	if token, ok := m.replica.State().Token(req.TokenID); ok {
 		if err := token.CheckMember(req.AgentID, req.Region, req.Labels); err != nil {
 			return nil, err
 		}
@@ -208,18 +207,20 @@ func (m *Members) EnrolNode(r *http.Request, req api.EnrolNodeRequest) (any, err
 	}, nil
 }
 
-// checkLevel refuses a node whose version cannot apply the cluster's log. Such a node would stop at once,
+// checkLevel refuses a node whose version may be unable to apply the cluster's log. Such a node would stop,
 // but stay in the list of nodes.
 func (m *Members) checkLevel(req *api.EnrolNodeRequest) error {
-	if knows := cmp.Or(req.Level, lastUnsentLevel); knows < m.replica.State().Level() {
+	switch level := m.replica.State().Level(); {
+	case req.Level < level:
 		return api.Errorf(api.CodeConflict, "node %s runs a version that is too old for this cluster", req.NodeID).
 			WithHint("install version %s on it, which the cluster runs, and start it again", m.replica.Version)
+	case req.Level > level:
+		return api.Errorf(api.CodeConflict, "node %s is newer than some nodes of the cluster, which could send it log entries that it no longer applies", req.NodeID).
+			WithHint("first upgrade the nodes that redflag nodes shows with an older version, and remove those that are lost with redflag nodes remove; " +
+				"or join with their version, and upgrade this node afterwards")
 	}
 	return nil
 }
-
-// lastUnsentLevel is the level of the last version whose nodes do not send their level.
-const lastUnsentLevel = 8
 
 // checkToken checks a token against the local state, so that callers without a valid
 // one cannot fill the Raft log. This node may be a moment behind the one that made the

@@ -204,7 +204,7 @@ func (p *Store) Publish(r *http.Request, req api.PublishRequest) (any, error) {
 		return nil, api.Errorf(api.CodeConflict, "%s %s is already published with other content", req.Name, req.Version).
 			WithHint("publish it under a new version")
 	}
-	entry, err := state.NewPublication(req, access.OperatorID(r), p.replica.ID, time.Now().UTC(), p.replica.State().Level())
+	entry, err := state.NewPublication(req, access.OperatorID(r), p.replica.ID, time.Now().UTC())
 	if err != nil {
 		return nil, err
 	}

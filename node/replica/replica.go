@@ -93,7 +93,7 @@ func (rp *Replica) LeaderTime() time.Time {
 func (rp *Replica) Propose(ctx context.Context, typ state.EntryType, entry any) (state.Result, error) {
 	began := time.Now()
 	res, signed, err := rp.propose(ctx, typ, entry)
-	if !signed && RequestOf(ctx) != nil && api.CodeOf(err) == api.CodeDenied && rp.Cluster.Knows(state.TypeSigned) {
+	if !signed && RequestOf(ctx) != nil && api.CodeOf(err) == api.CodeDenied {
 		res, signed, err = rp.propose(ctx, typ, entry) // all nodes have learned about signatures in the meantime
 	}
 	if api.CodeOf(err) == api.CodeUnavailable && rp.Leaderless() {

@@ -33,10 +33,10 @@ func RequestOf(ctx context.Context) *Request {
 	return r
 }
 
-// sign adds the operator's request to a change, if there is one and all nodes know it.
+// sign adds the operator's request to a change, if there is one.
 func (rp *Replica) sign(ctx context.Context, typ state.EntryType, entry any) (state.EntryType, any, error) {
 	r := RequestOf(ctx)
-	if r == nil || typ == state.TypeAudit || !rp.Cluster.Knows(state.TypeSigned) {
+	if r == nil || typ == state.TypeAudit {
 		return typ, entry, nil
 	}
 	e, err := state.Sign(r.SignedRequest, entry)

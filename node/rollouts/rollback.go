@@ -32,7 +32,7 @@ func (ro *Rollouts) RollBack(r *http.Request, req api.RollbackRequest) (any, err
 	if err != nil {
 		return nil, err
 	}
-	if !ro.replica.State().CanRollBack(of.Kind) {
+	if !state.CanRollBack(of.Kind) {
 		return nil, api.Errorf(api.CodeConflict, "rollout %s has the kind %s: only the kinds %s and %s can be rolled back", of.ID, of.Kind, api.KindInstall, api.KindUpdateAgent).
 			WithHint("to install a version again: redflag rollout create ARTIFACT --version VERSION")
 	}
@@ -94,7 +94,7 @@ func (ro *Rollouts) stillInstalling(ctx context.Context, of api.Rollout, verb st
 	for _, r := range st.Rollouts() {
 		goesOn := r.State == api.RolloutRunning || (verb == "abort" && !r.State.Ended())
 		assigns := r.State == api.RolloutDone && st.StillAssigns(r.ID)
-		same := st.CanRollBack(r.Kind) && of.Kind == r.Kind && r.Artifact == of.Artifact && r.Version == of.Version
+		same := state.CanRollBack(r.Kind) && of.Kind == r.Kind && r.Artifact == of.Artifact && r.Version == of.Version
 		if same && r.ID != of.ID && r.FollowUpOf == "" && (goesOn || assigns) && len(warnings) < maxWarnings && v.Narrow(&r) {
 			warnings = append(warnings, fmt.Sprintf("another rollout still installs %s %s; to stop it: redflag rollout %s %s", r.Artifact, r.Version, verb, r.ID))
 		}

@@ -13,7 +13,7 @@ import (
 )
 
 // runtimeName is the file in which a node records its addresses. In a backup it is a record in the tar header of the
-// snapshot, because versions up to 1.1.0 refuse an entry that they do not know, and ignore such a record.
+// snapshot, because a restore refuses an entry that it does not know, and ignores such a record.
 const (
 	runtimeName   = "runtime.json"
 	runtimeRecord = "REDFLAG.runtime"
@@ -23,7 +23,7 @@ const (
 func addressRecords(data *os.Root) map[string]string {
 	text, err := data.ReadFile(runtimeName)
 	if err != nil || len(text) > maxRuntime {
-		return nil // a restore then does as with the backup of an earlier version
+		return nil // a restore then finds the addresses elsewhere
 	}
 	return map[string]string{runtimeRecord: string(text)}
 }
@@ -32,7 +32,7 @@ func addressRecords(data *os.Root) map[string]string {
 const maxRuntime = 4 << 10
 
 // formerAddresses returns the addresses of the last run on this host, or else those in the backup. A snapshot, and a
-// backup of version 1.1.0 or earlier, has only the mesh address, and the API's if it has the first credential.
+// backup without that record, has only the mesh address, and the API's if it has the first credential.
 func (r *Restoring) formerAddresses(inSnapshot string) identity.Runtime {
 	dirs := []string{r.dataDir}
 	if r.unpacked != "" {

@@ -8,11 +8,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/gofrs/flock"
 
 	"redflag/api"
 	"redflag/consensus"
+	"redflag/consensus/migrate"
 	"redflag/internal/base/durable"
 	"redflag/node/identity"
 )
@@ -25,6 +27,9 @@ type Recovering struct {
 	Others  []api.Node // the other nodes in the state
 	Running []string   // addresses of other nodes that accept connections
 	Kept    string     // directory to which Do moves the present state
+	// Stored says whether Do migrates the state. Afterwards, Report says how that went; it is nil without a migration.
+	Stored migrate.Stored
+	Report *migrate.Report
 
 	dataDir string
 	lock    *flock.Flock
@@ -41,8 +46,11 @@ func PrepareRecovery(ctx context.Context, dataDir string) (*Recovering, error) {
 	if r.lock, err = lockStopped(dataDir); err != nil {
 		return nil, err
 	}
-	for _, n := range savedNodes(dataDir) {
-		if n.ID != here.ID {
+	if r.Stored, err = consensus.Inspect(filepath.Join(dataDir, "cluster")); err != nil {
+		return nil, errors.Join(err, r.Close())
+	}
+	for _, n := range append(savedNodes(dataDir), r.Stored.Nodes...) { // a killed node may know the others only from its log
+		if n.ID != here.ID && !slices.ContainsFunc(r.Others, func(o api.Node) bool { return o.ID == n.ID }) {
 			r.Others = append(r.Others, n)
 		}
 	}
@@ -50,10 +58,13 @@ func PrepareRecovery(ctx context.Context, dataDir string) (*Recovering, error) {
 	return r, nil
 }
 
+// copyName is the directory in which a recovery builds the new state. It is complete if the directory cluster is missing.
+const copyName = "cluster.copy"
+
 // Do makes the node the only voter in a copy of its state, and then moves the present state to Kept. After a crash it
 // can be repeated.
 func (r *Recovering) Do() error {
-	dir, fresh := filepath.Join(r.dataDir, "cluster"), filepath.Join(r.dataDir, "cluster.copy")
+	dir, fresh := filepath.Join(r.dataDir, "cluster"), filepath.Join(r.dataDir, copyName)
 	if exists(dir) || !exists(fresh) { // otherwise only the last step is left
 		if err := r.recoverCopy(dir, fresh); err != nil {
 			return errors.Join(err, os.RemoveAll(fresh))
@@ -69,10 +80,28 @@ func (r *Recovering) recoverCopy(dir, fresh string) error {
 	if err := os.RemoveAll(fresh); err != nil {
 		return err
 	}
-	if err := copyDir(dir, fresh); err != nil {
-		return fmt.Errorf("copy the state: %w", err)
+	size, err := sizeOf(r.dataDir, []string{"cluster"})
+	if err != nil {
+		return fmt.Errorf("measure the state: %w", err)
 	}
-	return consensus.Recover(consensus.Config{NodeID: r.Node.ID, Addr: r.Node.Mesh, Dir: fresh})
+	need := 2 * size // the copy, and then a snapshot in it
+	if free, _, err := durable.DiskSpace(r.dataDir); err == nil && free < need {
+		return errNoRoom(r.dataDir, need)
+	}
+	if err = copyDir(dir, fresh); err != nil {
+		err = fmt.Errorf("copy the state: %w", err)
+	} else {
+		r.Report, err = consensus.Recover(consensus.Config{NodeID: r.Node.ID, Addr: r.Node.Mesh, Dir: fresh})
+	}
+	if durable.IsFull(err) { // a snapshot is not compressed, unlike the state
+		return errNoRoom(r.dataDir, 2*need)
+	}
+	return err
+}
+
+func errNoRoom(dataDir string, need int64) error {
+	return api.Errorf(api.CodeConflict, "the disk of %s has no room for a copy of the cluster's database: nothing was changed", dataDir).
+		WithHint("make sure that it has at least %s free, and try again", api.Bytes(need))
 }
 
 // Close unlocks the data directory.

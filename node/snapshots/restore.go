@@ -16,6 +16,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus"
+	"redflag/consensus/migrate"
 	"redflag/consensus/state"
 	"redflag/internal/base/durable"
 	"redflag/node/identity"
@@ -138,6 +139,9 @@ func (r *Restoring) inspect(ctx context.Context, identityDir, addr string) error
 	}
 	defer func() { _ = m.Close(); _ = os.RemoveAll(trial) }()
 	if err := m.Restore(r.Snapshot.State()); err != nil { //nolint:contextcheck // a swap of files is not given up half-way
+		return err
+	}
+	if err := migrate.Snapshot(m, time.Now()); err != nil {
 		return err
 	}
 	cluster, _ := m.Cluster()

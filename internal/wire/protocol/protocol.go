@@ -32,28 +32,6 @@ func Lowest(kind api.Kind) int {
 // no node has seen, which is taken to be current.
 func UpdateOnly(number int) bool { return number != 0 && number < AllCommands }
 
-// LevelWithdrawals is the level of the log from which nodes follow withdrawals, and the limit of a role that signs only
-// patch sets. Signers ask for it, because earlier nodes accept such metadata and ignore both.
-const LevelWithdrawals = 11
-
-// LevelBlocks is the level of the log from which nodes know the contents of patch sets, block versions, and list late machines.
-const LevelBlocks = 12
-
-// LevelCompactDeltas is the level of the log from which nodes keep and serve the compact format of signed deltas.
-const LevelCompactDeltas = 12
-
-// LevelRestarts is the level of the log from which nodes keep a version that restarts services from agents below Restarts.
-const LevelRestarts = 13
-
-// LevelIgnoreWindows is the level of the log from which a rollout can lift the maintenance windows.
-const LevelIgnoreWindows = 13
-
-// LevelEarlyDownloads is the level of the log from which a rollout can have api.Plan.DownloadEarly.
-const LevelEarlyDownloads = 13
-
-// LevelExclusions is the level of the log from which nodes know exclusions.
-const LevelExclusions = 13
-
 // Of returns the number of an agent from the one that it has sent, and from whether its poll has api.QueryAnnounces.
 func Of(sent int, announces bool) int {
 	if announces {

@@ -28,7 +28,6 @@ func BenchmarkPatches(b *testing.B) {
 		require.NoError(b, results[0].Err())
 	}
 	hash := make([]byte, 32)
-	apply(state.TypeAnnounce, state.Announce{NodeID: "n1", Level: state.LevelUnproven})
 	apply(state.TypeCreateToken, state.CreateToken{Token: api.Token{ID: "t1", Kind: api.TokenAgent, Seats: agents}, SecretHash: hash, TTL: time.Hour})
 	name := func(i int) string { return fmt.Sprintf("agent-%06d", i) }
 	for i := range agents {

@@ -3,8 +3,6 @@ package patchsets
 import (
 	"net/http"
 
-	"github.com/RoaringBitmap/roaring/v2"
-
 	"redflag/node/view"
 	"redflag/node/web"
 )
@@ -16,7 +14,7 @@ func (p *PatchSets) Exclusions(r *http.Request) (any, error) {
 		return nil, err
 	}
 	v := view.Of(r.Context(), p.Replica)
-	all := p.Replica.State().Exclusions(among, roaring.New)
+	all := p.Replica.State().Exclusions(among)
 	for i := range all {
 		all[i].Acceptance = v.Exception(all[i].Acceptance)
 	}

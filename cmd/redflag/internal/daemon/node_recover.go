@@ -9,6 +9,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
+	"redflag/consensus/migrate"
 	"redflag/node/snapshots"
 )
 
@@ -25,8 +26,12 @@ two clusters. The command looks for other nodes that are running, lists the cons
 and asks for confirmation. It keeps a copy of the node's present state.
 
 Changes that only the lost nodes had are lost. Never start those nodes with their old
-data again: remove them once this node runs, and let them join with empty data
-directories and new tokens.`,
+data again: remove them once this node runs, and let them join with new tokens. The
+command says how they keep their payloads and archives.
+
+If the nodes of a cluster refuse to start after an upgrade, because their data is too
+old, stop all of them, and run this command on the last leader. It then also migrates
+the data.`,
 		Example: "  redflag node recover --data-dir /var/lib/redflag-node",
 		Args:    cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -49,9 +54,12 @@ func recoverNode(cmd *cobra.Command, r *snapshots.Recovering, yes, force bool) e
 	fmt.Fprintln(out, "Nothing has been changed yet. The recovery will have these consequences:")
 	fmt.Fprintf(out, "node       %s at %s becomes the only voter, and continues with its own copy of the cluster's state\n", r.Node.ID, r.Node.Mesh)
 	fmt.Fprintf(out, "kept       a copy of this node's current database, in %s\n", r.Kept)
+	if r.Stored.IsOld() {
+		fmt.Fprintln(out, "migrated   the database, to the format of this version")
+	}
 	fmt.Fprintln(out, "lost       all changes that only the other nodes have")
 	for _, n := range r.Others {
-		fmt.Fprintf(out, "excluded   %s at %s: the recovery will revoke that node's key, so continue only if that node is lost for good\n", n.ID, n.MeshAddr)
+		fmt.Fprintf(out, "excluded   %s at %s: the recovery will revoke that node's key, so that it can only join again as a new node\n", n.ID, n.MeshAddr)
 	}
 	if err := refuseRunning(r.Running, force); err != nil {
 		return err
@@ -62,7 +70,14 @@ func recoverNode(cmd *cobra.Command, r *snapshots.Recovering, yes, force bool) e
 	if err := r.Do(); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(out, "\nthe recovery is complete: node %s is the only voter now\n  next: start this node, then remove the lost nodes with redflag nodes remove ID\n", r.Node.ID)
+	if r.Report != nil {
+		fmt.Fprintln(out)
+		for _, line := range r.Report.Lines() {
+			fmt.Fprintln(out, line)
+		}
+	}
+	_, err := fmt.Fprintf(out, "\nthe recovery is complete: node %s is the only voter now\n  next: start this node, then remove the lost nodes with redflag nodes remove ID\n  to bring a node back: %s\n",
+		r.Node.ID, migrate.HowToRejoin("ID", "its data directory"))
 	return err
 }
 

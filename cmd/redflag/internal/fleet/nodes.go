@@ -64,7 +64,7 @@ revokes each. You can interrupt it and run it again: it continues where it stopp
 			if err := client.Do(cmd.Context(), http.MethodDelete, "/v1/nodes/"+url.PathEscape(args[0]), nil, nil); err != nil {
 				return err
 			}
-			return cli.Printf(cmd, "node %s is removed; to join again it needs a new token and an empty data directory\n", args[0])
+			return cli.Printf(cmd, "node %s is removed; to join again it needs a new token, and a data directory without the directories cluster and identity\n", args[0])
 		},
 	}
 	f := cmd.Flags()
