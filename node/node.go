@@ -163,7 +163,7 @@ func (n *Node) open(ctx context.Context, use func(meshLn, apiLn net.Listener) er
 	}
 	defer lock.Unlock() //nolint:errcheck // the process ends and the lock with it
 
-	if err := n.migrateState(); err != nil {
+	if err := n.migrateState(); err != nil { //nolint:contextcheck // a migration is not interrupted halfway
 		return err
 	}
 	if err := durable.UseFormat(n.cfg.DataDir, "data directory", replica.DataFormat); err != nil {

@@ -137,7 +137,7 @@ func (c *floorCheck) askLevel(req *http.Request) (int, error) {
 // get reads a path below /v1/ from the node of req, and returns the headers of any answer.
 func (c *floorCheck) get(req *http.Request, path string, into any) (http.Header, error) {
 	server, _, _ := strings.Cut(req.URL.String(), "/v1/")
-	own, err := http.NewRequestWithContext(withoutValues{req.Context()}, http.MethodGet, server+"/v1/"+path, nil)
+	own, err := http.NewRequestWithContext(withoutValues{req.Context()}, http.MethodGet, server+"/v1/"+path, nil) //nolint:gosec // the node that the operator has named
 	if err != nil {
 		return nil, err
 	}
