@@ -156,7 +156,7 @@ func (n *Node) openCluster(ctx context.Context, b *identity.Bootstrap) (*consens
 		Listener: n.port.Listener(pki.ALPNRaft), Dial: n.port.DialRaft, Forward: nodes.Forward(n.http),
 		Timeout: n.cfg.RaftTimeout, Logger: n.log.Named("consensus"), Ended: n.metrics.Ended, Address: n.aliveAt,
 		Sign: n.identity.Credentials().Sign, SuperviseEvery: n.self.Pause(n.cfg.RaftTimeout), Now: n.cfg.leaderClock,
-		DowngradeFile: n.self.Path("before-upgrade.snapshot"), KeepFree: replica.MinDiskFree,
+		DowngradeFile: n.self.Path(snapshots.DowngradeFile), KeepFree: replica.MinDiskFree,
 		// This log line makes a request traceable on every node that applies its change.
 		// Raft waits for the callback, so it must not do more.
 		Applied: func(index uint64, what, correlation string) {

@@ -3,8 +3,10 @@ package migrate
 import (
 	"fmt"
 	"iter"
+	"slices"
 	"time"
 
+	"redflag/api"
 	"redflag/consensus/state"
 )
 
@@ -14,6 +16,8 @@ type Report struct {
 	Tail int
 	// Refused has a line for each request of an operator among them that was refused.
 	Refused []string
+
+	nodes []api.Node // of the migrated state
 }
 
 // Run migrates the rows of an old state, and then applies the tail of its log.
@@ -29,7 +33,7 @@ func Run(m *state.Machine, now time.Time, tail iter.Seq2[state.Entry, error]) (*
 		}
 		level := levels.Cluster()
 		refused, err := m.ApplyStored(e, level)
-		if levels.Follow(e); err == nil && levels.Cluster() != level {
+		if levels.Follow(e, m.Nodes()); err == nil && levels.Cluster() != level {
 			err = m.EndStoredLevel(level, now)
 		}
 		if err != nil {
@@ -43,7 +47,18 @@ func Run(m *state.Machine, now time.Time, tail iter.Seq2[state.Entry, error]) (*
 	if err := m.EndStoredLevel(levels.Cluster(), now); err != nil {
 		return nil, fmt.Errorf("migrate the state: %w", err)
 	}
+	report.nodes = m.Nodes()
 	return report, nil
+}
+
+// CheckKey returns an error unless the migrated state has the node with this key; then the copy must be discarded. A node
+// that has joined with the ID of a lost founder may have only the start of the log, in which that ID is the only node.
+// Its migration would found a second cluster.
+func (r *Report) CheckKey(nodeID, keyID, dataDir string) error {
+	if slices.ContainsFunc(r.nodes, func(n api.Node) bool { return n.ID == nodeID && n.KeyID == keyID }) {
+		return nil
+	}
+	return errBehind(nodeID, dataDir)
 }
 
 // Snapshot migrates a state that was restored from a snapshot, if the state is old. A snapshot has no tail.
@@ -66,7 +81,7 @@ func (r *Report) Lines() []string {
 	}
 	if len(r.Refused) > 0 {
 		lines = append(lines, "the old version may have refused these requests too; repeat those that you still need. "+
-			"For an exact result, put the kept database back instead, run the old version once, stop it cleanly, and upgrade again")
+			"For an exact result, put the kept database back instead, run the old version once, stop it cleanly, and upgrade again; that loses every change since this migration")
 	}
 	return lines
 }

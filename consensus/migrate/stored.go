@@ -49,7 +49,7 @@ func (s *Stored) AddEntry(log *raft.Log) {
 		s.setNodes(raft.DecodeConfiguration(log.Data))
 	}
 	if log.Type == raft.LogCommand {
-		s.levels.Follow(state.Entry{Index: log.Index, Data: log.Data})
+		s.levels.Follow(state.Entry{Index: log.Index, Data: log.Data}, nil)
 		s.old = s.old || state.IsBelowFloor(s.levels.Cluster())
 	}
 }
@@ -76,14 +76,19 @@ func (s *Stored) CheckAlone(nodeID, dataDir string) error {
 	case member && len(s.Nodes) == 1:
 		return nil
 	case !member || s.levels.Node(nodeID) >= state.Floor:
-		return api.Errorf(api.CodeConflict, "the data in %s still has changes from before %s that this version cannot apply as the other nodes have: nothing was changed", dataDir, floorRelease).
-			WithHint("%s; or %s", howToCatchUp, HowToRejoin(nodeID, dataDir))
+		return errBehind(nodeID, dataDir)
 	}
 	return api.Errorf(api.CodeConflict, "the data in %s is from before %s, and the %d nodes of its cluster cannot migrate it separately: nothing was changed", dataDir, floorRelease, len(s.Nodes)).
 		WithHint("stop all nodes, and run redflag node recover on the last leader, which has the highest term and then index (here: term %d, index %d). "+
 			"If you do that on another node, bring this one back afterwards: %s. "+
 			"To upgrade without a pause instead, first upgrade all nodes to %s, one at a time",
 			s.term, s.index, HowToRejoin(nodeID, dataDir), floorRelease)
+}
+
+// errBehind refuses old data of a node whose cluster has gone on.
+func errBehind(nodeID, dataDir string) error {
+	return api.Errorf(api.CodeConflict, "the data in %s still has changes from before %s that this version cannot apply as the other nodes have: nothing was changed", dataDir, floorRelease).
+		WithHint("%s; or %s", howToCatchUp, HowToRejoin(nodeID, dataDir))
 }
 
 // howToCatchUp says how a node gets past the old entries of a cluster that has reached state.Floor.

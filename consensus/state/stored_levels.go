@@ -13,6 +13,8 @@ import (
 	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"redflag/api"
 )
 
 // StoredLevels are the log levels in the data of a stopped node, as of one log entry.
@@ -76,7 +78,9 @@ func (l *StoredLevels) Cluster() int { return max(l.row.Level, noLevel) }
 func (l *StoredLevels) Node(id string) int { return l.row.Nodes[id] }
 
 // Follow moves the levels to a later entry of the log, without applying that entry. It ignores earlier entries.
-func (l *StoredLevels) Follow(e Entry) {
+// enrolled are the nodes after that entry, as far as the caller knows them: one that has announced nothing keeps the
+// cluster at its level.
+func (l *StoredLevels) Follow(e Entry, enrolled []api.Node) {
 	if e.Index <= l.Index {
 		return
 	}
@@ -96,5 +100,9 @@ func (l *StoredLevels) Follow(e Entry) {
 	case RemoveNode:
 		delete(l.row.Nodes, b.ID)
 	}
-	l.row.raise(l.row.Nodes)
+	all := cloneMap(l.row.Nodes)
+	for _, n := range enrolled {
+		all[n.ID] = max(all[n.ID], noLevel)
+	}
+	l.row.raise(all)
 }

@@ -82,8 +82,12 @@ func testOnlyNode(t *testing.T, r released) {
 	dir, unfinished := r.Path("eu1", "cluster"), r.Path("eu1", "cluster.copy")
 	original := hashFiles(t, filepath.Join(dir, "log"))
 	require.NoError(t, os.CopyFS(filepath.Join(unfinished, "log"), os.DirFS(filepath.Join(dir, "log")))) // a crash while copying
+	stale := r.Path("eu1", "before-upgrade.snapshot")
+	require.NoError(t, os.WriteFile(stale, nil, 0o600))
 	node := r.startNode(r.nodes[0])
 	r.removeOtherNodes()
+	require.NoFileExists(t, stale)
+	require.FileExists(t, filepath.Join(r.keptState(), filepath.Base(stale)))
 	require.Contains(t, r.Log("eu1"), "entries were only in the log")
 	require.Equal(t, original, hashFiles(t, filepath.Join(r.keptState(), "log")))
 

@@ -35,7 +35,7 @@ func (i *Identity) CheckRemoved(ctx context.Context, creds *pki.Credentials, cli
 		return nil
 	}
 	return api.Errorf(api.CodeConflict, "the node at %s refuses this node's key: this node was removed from the cluster, and cannot use a token while it has its old data", addrs[refuser]).
-		WithHint("stop the node, move %s away, and try again", i.realDataDir())
+		WithHint("stop the node, move only the directories cluster and identity out of %s, so that it keeps its payloads and archives, and try again", i.realDataDir())
 }
 
 // answer is what another node says to this node's certificate.

@@ -214,9 +214,12 @@ func (m *Members) checkLevel(req *api.EnrolNodeRequest) error {
 	case req.Level < level:
 		return api.Errorf(api.CodeConflict, "node %s runs a version that is too old for this cluster", req.NodeID).
 			WithHint("install version %s on it, which the cluster runs, and start it again", m.replica.Version)
+	case req.Level > level && m.replica.State().LevelOfNode(m.replica.ID) < state.Level:
+		return api.Errorf(api.CodeUnavailable, "the cluster has not recorded the upgrade of node %s yet", m.replica.ID).
+			WithHint("try again; if it lasts, see redflag health")
 	case req.Level > level:
 		return api.Errorf(api.CodeConflict, "node %s is newer than some nodes of the cluster, which could send it log entries that it no longer applies", req.NodeID).
-			WithHint("first upgrade the nodes that redflag nodes shows with an older version, and remove those that are lost with redflag nodes remove; " +
+			WithHint("first upgrade the nodes that redflag health names, and remove those that are lost with redflag nodes remove; " +
 				"or join with their version, and upgrade this node afterwards")
 	}
 	return nil

@@ -17,6 +17,7 @@ import (
 	"redflag/consensus/migrate"
 	"redflag/internal/base/durable"
 	"redflag/node/identity"
+	"redflag/trust/pki"
 )
 
 // Recovering is a prepared recovery of a stopped node: it becomes the only voter of its cluster,
@@ -58,6 +59,9 @@ func PrepareRecovery(ctx context.Context, dataDir string) (*Recovering, error) {
 	return r, nil
 }
 
+// DowngradeFile is the snapshot that an upgraded node saves in its data directory for the last release.
+const DowngradeFile = "before-upgrade.snapshot"
+
 // copyName is the directory in which a recovery builds the new state. It is complete if the directory cluster is missing.
 const copyName = "cluster.copy"
 
@@ -68,6 +72,12 @@ func (r *Recovering) Do() error {
 	if exists(dir) || !exists(fresh) { // otherwise only the last step is left
 		if err := r.recoverCopy(dir, fresh); err != nil {
 			return errors.Join(err, os.RemoveAll(fresh))
+		}
+		// A file from an earlier upgrade is not the way back from this one.
+		if stale := filepath.Join(r.dataDir, DowngradeFile); r.Report != nil && exists(stale) {
+			if err := durable.Rename(stale, filepath.Join(dir, DowngradeFile)); err != nil {
+				return err
+			}
 		}
 		if err := durable.Rename(dir, r.Kept); err != nil {
 			return err
@@ -96,7 +106,14 @@ func (r *Recovering) recoverCopy(dir, fresh string) error {
 	if durable.IsFull(err) { // a snapshot is not compressed, unlike the state
 		return errNoRoom(r.dataDir, 2*need)
 	}
-	return err
+	if err != nil || r.Report == nil {
+		return err
+	}
+	creds, err := pki.LoadCredentials(filepath.Join(r.dataDir, "identity"))
+	if err != nil {
+		return fmt.Errorf("read the node's identity: %w", err)
+	}
+	return r.Report.CheckKey(r.Node.ID, creds.KeyID(), r.dataDir)
 }
 
 func errNoRoom(dataDir string, need int64) error {
