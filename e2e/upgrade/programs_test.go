@@ -99,7 +99,9 @@ func (r released) replayRequests(shift time.Duration) {
 		}
 		if one.Status/100 == 2 {
 			for _, line := range compat.OtherTypes(one.Shape, compat.Shape(answer)) {
-				old = append(old, what+" "+line)
+				if !strings.Contains(line, ".line.") { // each message of the log has its own facts, and "next" is not the same in all
+					old = append(old, what+" "+line)
+				}
 			}
 		}
 		if !slices.Equal(old[:1], now[:min(1, len(now))]) {
