@@ -63,7 +63,7 @@ function Remove({ node }: { node: Node | undefined }) {
     <ConfirmButton
       needs="admin" size="compact-xs" danger title={`Remove node ${node.id} from the cluster?`} action="Remove 1 node" cli={`redflag nodes remove ${node.id}`}
       onConfirm={() => call('DELETE', `/v1/nodes/${encodeURIComponent(node.id)}`)}
-      body={<Text size="sm">{node.id} in {node.region} does not answer. After the removal it cannot use its certificate any more: to join again it needs a new token and an empty data directory. Its machines already poll other nodes.</Text>}
+      body={<Text size="sm">{node.id} in {node.region} does not answer. After the removal it cannot use its certificate any more: to join again it needs a new token, and a data directory without the directories cluster and identity. Its machines already poll other nodes.</Text>}
     >
       Remove…
     </ConfirmButton>
