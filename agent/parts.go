@@ -28,6 +28,7 @@ import (
 	"redflag/agent/poll"
 	"redflag/agent/status"
 	"redflag/api"
+	"redflag/internal/base/backoff"
 	"redflag/internal/base/durable"
 	"redflag/internal/base/telemetry"
 	"redflag/internal/containers/registry"
@@ -202,6 +203,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 		r.NotEnabled = byHand.Of(ctx, machine.System)
 		return r
 	}
+	var polled backoff.Signal
 	pollCfg.Seeding = func() *api.Seeding { return peers.Seeding(ctx) }
 	firstScan := sync.OnceFunc(func() { scanIfRequested(a.cfg.DataDir, poller.Executor.ScanSoon) })
 	pollCfg.BeforeCommands = fetcher.HandlePoll
@@ -215,6 +217,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	pollCfg.OnAnswer = func(from api.NodeAddr, resp *api.PollResponse) {
 		peers.Polled()
 		bringer.Polled(from.Addr, resp)
+		polled.Notify()
 		firstScan() // only now does the agent know the sources that it may refresh
 	}
 	pollCfg.StartedBy = startedBy(ctx)
@@ -243,7 +246,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 		Settings: limits.Settings, Holds: held, RequestPoll: poller.RequestPoll, OnIncident: member.AddIncident, OnScan: installed.Scanned, OnAnswer: installed.Polled,
 	})
 
-	forEngines := &loopback.Listener{File: images.AddressFile(a.cfg.DataDir), Logger: a.log.Named("images"), Handler: engines, Sockets: a.cfg.Sockets}
+	forEngines := &loopback.Listener{File: images.AddressFile(a.cfg.DataDir), Logger: a.log.Named("images"), Handler: engines, Sockets: a.cfg.Sockets, Awake: &polled}
 	p.loops = append(p.loops,
 		poller.Run, poller.Executor.Run, poller.Executor.RunSoaks, pollCfg.Link.Run,
 		client.RetryFailed, limits.Run, peers.RunSeeding, peers.RunYield, peers.RunRate, fetcher.Run, bringer.Run, installed.Run, forEngines.Run,

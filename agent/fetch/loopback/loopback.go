@@ -42,6 +42,9 @@ type Listener struct {
 	Logger  hclog.Logger
 	// Sockets opens the socket beside File. It is optional.
 	Sockets sockets.Network
+	// Awake reports that the agent is at work anyway. The Listener then reads the file too, because
+	// the program that has changed it may not reach the socket, or not know it: a machine keeps its first binary. It is optional.
+	Awake *backoff.Signal
 }
 
 // Enable turns on the Listener with this file. The address is HOST:PORT, with a loopback
@@ -102,7 +105,7 @@ func (l *Listener) Run(ctx context.Context) error {
 	var told backoff.Signal
 	var deaf atomic.Bool
 	defer l.listen(ctx, &told, &deaf)()
-	for round := range backoff.Rounds(ctx, 0, &told) {
+	for round := range backoff.Rounds(ctx, 0, &told, l.Awake) {
 		addr, err := Address(l.File)
 		if err == nil && addr != open {
 			stop(srv)

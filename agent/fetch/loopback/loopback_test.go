@@ -15,6 +15,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
+	"redflag/internal/base/backoff"
+	"redflag/internal/testing/memnet"
 	"redflag/internal/testing/testport"
 	"redflag/internal/testing/testwait"
 )
@@ -67,16 +69,29 @@ func (l logged) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-func TestListenerWithoutASocketNoticesItsFile(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		tooLong := strings.Repeat("d", 120) // for the path of a socket
-		file, lines := filepath.Join(t.TempDir(), tooLong, "address"), make(logged, 1)
-		l := &Listener{File: file, Logger: hclog.New(&hclog.LoggerOptions{Output: lines})}
-		go func() { _ = l.Run(t.Context()) }()
-		time.Sleep(time.Minute)
-		require.NoError(t, os.WriteFile(file, []byte("no address"), 0o600))
-		time.Sleep(2 * retry)
-		require.Len(t, lines, 1)
-		require.Contains(t, <-lines, "not a loopback address")
-	})
+func TestListenerNoticesAFileThatNobodyReports(t *testing.T) {
+	for name, c := range map[string]struct {
+		dir   string
+		awake *backoff.Signal
+	}{
+		"after a poll":              {"programs", new(backoff.Signal)},
+		"without room for a socket": {strings.Repeat("d", 120), nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				file, lines := filepath.Join(t.TempDir(), c.dir, "address"), make(logged, 1)
+				l := &Listener{File: file, Awake: c.awake, Logger: hclog.New(&hclog.LoggerOptions{Output: lines})}
+				if c.awake != nil {
+					l.Sockets = new(memnet.Net).Host("127.0.0.2")
+				}
+				go func() { _ = l.Run(t.Context()) }()
+				time.Sleep(time.Minute)
+				require.NoError(t, os.WriteFile(file, []byte("no address"), 0o600))
+				c.awake.Notify()
+				time.Sleep(2 * retry)
+				require.Len(t, lines, 1)
+				require.Contains(t, <-lines, "not a loopback address")
+			})
+		})
+	}
 }
