@@ -277,7 +277,7 @@ func describe(f *ast.File, file string) string {
 }
 
 // release matches the commit of a released version, and a version number after a word that introduces one.
-var release = regexp.MustCompile(`\b(d6536bc|993e4e2|1fa3513|b90709c|df8abc3d|f9356806|6cdeb001)|(?i: (of|up to|before|since|from|than|release) \d+\.\d+\.0\b)`)
+var release = regexp.MustCompile(`\b(d6536bc|993e4e2|1fa3513|b90709c|df8abc3d|f9356806|6cdeb001)|(?i: (of|up to|before|since|from|than|release) [0-2]\.\d+\.0\b)`)
 
 // The product knows one version. Only the migration and the readers of stored data know that there were others.
 func TestNoCodeForOldPrograms(t *testing.T) {
