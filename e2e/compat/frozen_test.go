@@ -130,6 +130,9 @@ func describeRows(rows map[string]string) (lines []string) {
 	return lines
 }
 
+// ofRecorder matches the start of a string that names the recording machine's temporary directory or package mirror.
+var ofRecorder = regexp.MustCompile(`"(/tmp|(http://)?deb\.[a-z]+\.org)`)
+
 // shorten replaces the end of a long string in diagnostic notation with the start of its hash.
 func shorten(s string) string {
 	keep, longest := 24, 60
@@ -137,8 +140,8 @@ func shorten(s string) string {
 		keep, longest = 2, 0
 	}
 	if len(s) <= longest {
-		return s
+		return ofRecorder.ReplaceAllString(s, `"RECORDER`)
 	}
 	sum := sha256.Sum256([]byte(s))
-	return fmt.Sprintf("%s…%x%s", s[:keep], sum[:4], s[len(s)-1:])
+	return fmt.Sprintf("%s…%x%s", ofRecorder.ReplaceAllString(s[:keep], `"RECORDER`), sum[:4], s[len(s)-1:])
 }
