@@ -81,7 +81,8 @@ func updateAgents(t *testing.T, releases ...string) {
 
 // useWhatOldAgentsDoNotKnow changes the settings and the signed metadata in ways that came after the first release.
 func (f *oldFleet) useWhatOldAgentsDoNotKnow() {
-	f.Run("settings", "set", "maintenance.windows=daily 00:00-24:00 local", "agent.download_limit=4gbit", "site.monthly_limit=100GB")
+	// These agents connect over loopback, and so have no site. Without a share of the site's limit they would only trickle.
+	f.Run("settings", "set", "maintenance.windows=daily 00:00-24:00 local", "agent.download_limit=4gbit", "site.download_limit=4gbit", "site.monthly_limit=100GB")
 	f.Sh("cd " + f.Dir + `
 REDFLAG_CREDENTIAL=bob/operator.json REDFLAG_KEYS=bob/keys redflag operator join bob
 redflag operator add bob.request --yes

@@ -18,10 +18,10 @@ const ownLease = 5 * time.Second
 // lease returns the agent's share of the caps of its site, or nil if the site has no
 // caps. The lease lasts longer than two announce intervals, so that one announce may get
 // lost. Agents of one site may use different nodes: therefore each of these
-// distributes an equal part of the caps.
+// distributes an equal part of the caps. Agents that connect over loopback have no site, and share one budget.
 func (t *Tracker) lease(a *forwardedAnnounce, interval time.Duration) *api.Lease {
 	agent, ok := t.replica.State().Agent(a.ID)
-	if !ok || a.Site == "" {
+	if !ok {
 		return nil
 	}
 	now := time.Now()
@@ -32,7 +32,7 @@ func (t *Tracker) lease(a *forwardedAnnounce, interval time.Duration) *api.Lease
 	d := max(interval, renewalUnder(down)) * 5 / 2
 	budget, nodes := a.Site, api.Rate(max(1, len(t.nodes.Fellows())))
 	switch own := t.sites.Own(now); {
-	case own.Name != a.Site, own.Download == api.Unlimited && own.Upload == api.Unlimited:
+	case a.Site == "", own.Name != a.Site, own.Download == api.Unlimited && own.Upload == api.Unlimited:
 		down, up = down/nodes, up/nodes
 	case a.Crosses:
 		down, up = own.Download, own.Upload

@@ -36,7 +36,7 @@ const siteLease = 3 * time.Second
 // knows those that poll it, so all nodes of the region are asked.
 func (t *Tracker) listSite(ctx context.Context, a forwardedAnnounce, now time.Time) api.AnnounceResponse {
 	if a.Site == "" {
-		return api.AnnounceResponse{}
+		return api.AnnounceResponse{Lease: t.lease(&a, siteLease)}
 	}
 	a.Left, a.Lasting = 1, true // complete members would not see each other
 	own := t.members.Announce(api.SiteSwarm, a.member(), now)
