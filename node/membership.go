@@ -50,7 +50,7 @@ func (n *Node) migrateState() error {
 	}
 	creds, err := pki.LoadCredentials(n.cfg.path("identity"))
 	if err != nil {
-		return nil //nolint:nilerr // a node without an identity has no state that it may use
+		return nil //nolint:nilerr // Ensure reports a damaged identity, and a node without one has no state that it may use
 	}
 	return snapshots.Migrate(n.cfg.DataDir, creds.Identity().ID, n.log)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/consensus"
+	"redflag/internal/base/telemetry"
 	"redflag/node/identity"
 )
 
@@ -21,7 +22,9 @@ func Migrate(dataDir, nodeID string, log hclog.Logger) error {
 	if !exists(dir) && exists(fresh) {
 		return r.Do()
 	}
-	_ = os.RemoveAll(fresh) // if this fails, it only matters to the next recovery, which tries again
+	if err := os.RemoveAll(fresh); err != nil { // it only takes up room, and the next recovery tries again
+		log.Warn("unfinished copy of the database not removed", "path", fresh, telemetry.KeyError, err)
+	}
 	stored, err := consensus.Inspect(dir)
 	if err != nil || !stored.IsOld() {
 		return err
