@@ -41,6 +41,17 @@ func TestApprovalLeavesOutWhatNoMachineMayGet(t *testing.T) {
 	}
 }
 
+// Otherwise the warning would advise an upgrade of the nodes, after which the update would still be left out.
+func TestExcludedUpdateIsNotCalledAheadOfTheNodes(t *testing.T) {
+	t.Parallel()
+	n := nodeWithUpdates(t)
+	n.draft.AheadOfNodes = []string{"redflag 2.1.0-1"}
+	n.exclusions = excluding(api.Selector{All: true}, "redflag")
+	d, err := n.approval(t).Draft(t.Context())
+	require.NoError(t, err)
+	require.Empty(t, d.AheadOfNodes)
+}
+
 // Otherwise a policy would fail for a repository that has only this package.
 func TestExcludedUpdateNeedsNoRepository(t *testing.T) {
 	t.Parallel()

@@ -170,6 +170,7 @@ func (a *Approval) Draft(ctx context.Context) (*Draft, error) {
 	a.account(out)
 	out.NoFile = a.withoutOmitted(out.NoFile)
 	out.Unknown = a.withoutOmitted(out.Unknown)
+	out.AheadOfNodes = a.withoutOmitted(slices.Compact(out.AheadOfNodes))
 	out.Unsure = slices.DeleteFunc(a.withoutOmitted(out.Unsure), func(name string) bool { // only those that the rule may have missed
 		return !a.Rule.Security || slices.ContainsFunc(out.Set.Packages, func(p api.PatchPackage) bool { return p.Name == name })
 	})
