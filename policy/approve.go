@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"strings"
 
 	"redflag/api"
 	"redflag/policy/drafting"
@@ -22,6 +23,7 @@ func (r *run) approve(ctx context.Context, set string) (approved bool, err error
 			return false, err
 		}
 		r.noteSources(draft.Set.Skipped)
+		r.noteAheadOfNodes(draft)
 		if len(wanted(draft)) == 0 { // its warnings say what is left out
 			r.Show(draft, nil)
 		}
@@ -42,6 +44,15 @@ func (r *run) approve(ctx context.Context, set string) (approved bool, err error
 		return false, nil
 	}
 	return true, r.sign(ctx, approval, draft, set)
+}
+
+// noteAheadOfNodes adds to the report which updates of RedFlag's own package a draft leaves out. It prints nothing,
+// because Show names them in the log.
+func (r *run) noteAheadOfNodes(draft *drafting.Draft) {
+	if len(draft.AheadOfNodes) > 0 {
+		r.note("update left out, because it may be newer than a node: "+strings.Join(draft.AheadOfNodes, ", "),
+			"upgrade all nodes, so that a later set can have it; redflag nodes lists their versions")
+	}
 }
 
 // freshDraft is draft after a scan. The runs of a date share one, but the sources may have replaced a version since, and the update

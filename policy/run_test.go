@@ -127,6 +127,18 @@ func TestHaltForLackOfProofBlamesNoPackage(t *testing.T) {
 	require.Contains(t, next, "other canaries")
 }
 
+func TestUpdateAheadOfTheNodesIsReportedButNotPrintedAgain(t *testing.T) {
+	r := newRig(t)
+	r.Warn = func(message, _ string) { t.Error(message) }
+	d := &drafting.Draft{}
+	r.noteAheadOfNodes(d)
+	require.Empty(t, r.warnings)
+	d.AheadOfNodes = []string{"redflag 2.1.0-1"}
+	r.noteAheadOfNodes(d)
+	require.Len(t, r.warnings, 1)
+	require.Contains(t, r.warnings[0].Message, "redflag 2.1.0-1")
+}
+
 func TestMissingFileIsReportedOnceMachinesKeepUpdatesBack(t *testing.T) {
 	r := newRig(t)
 	r.rollouts = []api.Rollout{{Version: r.today}}
