@@ -84,6 +84,23 @@ func TestUpgradeThatNoMachinePlansSaysWhy(t *testing.T) {
 	require.ErrorContains(t, err, "not a release of Debian")
 }
 
+func TestUpgradeTakesNoAgentBeyondItsNodes(t *testing.T) {
+	t.Parallel()
+	upgrade := func(oldestNode string) error {
+		till := planning("libc6")
+		till.Install.Add(api.PackageVersion{Name: "redflag", Arch: "amd64", Version: "2.1.0-1"})
+		n := upgradingNode(t, till)
+		n.draft.Set.Indexes[0] = n.source(t, newKey(t, "debian"), stanza("libc6", "2"), stanza("redflag", "2.1.0-1"))
+		n.draft.OldestNode = oldestNode
+		_, _, err := n.approval(t).Upgrade(t.Context(), "trixie")
+		return err
+	}
+	const refusal = "a: its plan installs redflag 2.1.0-1, which may be newer than a node"
+	require.NoError(t, upgrade("2.1.0"))
+	require.ErrorContains(t, upgrade("2.0.9"), refusal)
+	require.ErrorContains(t, upgrade(""), refusal, "the version of a node is not known")
+}
+
 func TestNodeCannotTurnAPatchDayIntoAnUpgrade(t *testing.T) {
 	t.Parallel()
 	d, err := upgradingNode(t).approval(t).Draft(t.Context())
