@@ -72,9 +72,9 @@ type Acceptance struct {
 // Exclusion is an Acceptance with Exclude that is in force.
 type Exclusion struct {
 	Acceptance
-	// OldAgents lists some of its machines whose agent must be updated before it can leave a package out of a patch set.
+	// OldAgents is always empty. The event agents_outdated lists the agents that must be updated.
 	OldAgents []string `json:"old_agents,omitempty"`
-	// Waiting lists the rollouts that wait on such machines, because their sets have an excluded version.
+	// Waiting is always empty, because no rollout waits for an exclusion.
 	Waiting []string `json:"waiting,omitempty"`
 }
 
