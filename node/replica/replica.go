@@ -93,9 +93,6 @@ func (rp *Replica) LeaderTime() time.Time {
 func (rp *Replica) Propose(ctx context.Context, typ state.EntryType, entry any) (state.Result, error) {
 	began := time.Now()
 	res, signed, err := rp.propose(ctx, typ, entry)
-	if !signed && RequestOf(ctx) != nil && api.CodeOf(err) == api.CodeDenied {
-		res, signed, err = rp.propose(ctx, typ, entry) // all nodes have learned about signatures in the meantime
-	}
 	if api.CodeOf(err) == api.CodeUnavailable && rp.Leaderless() {
 		err = api.Errorf(api.CodeUnavailable, "node %s %s, so it cannot make changes", rp.ID, rp.Silence()).
 			WithHint("nothing was changed; use a node that reaches most voters, or repeat this when the link is back; redflag health says what still works")
@@ -107,7 +104,7 @@ func (rp *Replica) Propose(ctx context.Context, typ state.EntryType, entry any) 
 	return res, err
 }
 
-// propose proposes a change, with the operator's request of ctx if all nodes know signatures.
+// propose proposes a change, with the operator's request of ctx if there is one.
 func (rp *Replica) propose(ctx context.Context, typ state.EntryType, entry any) (res state.Result, signed bool, err error) {
 	signedType, change, err := rp.sign(ctx, typ, entry)
 	if err != nil {
