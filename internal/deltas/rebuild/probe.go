@@ -31,7 +31,7 @@ type Probe struct {
 }
 
 // OnlyForSome reports whether the delta with these probes is one of Options.AllLevels or Options.Trials. An agent
-// may lack the memory or the proof of their zstd.
+// may lack the memory or the proof of its zstd.
 func OnlyForSome(probes []Probe) bool {
 	return slices.ContainsFunc(probes, func(p Probe) bool {
 		isTrial := p.Sum == "" && p.Sample == nil

@@ -33,8 +33,8 @@ type jobSession struct {
 	session Session
 }
 
-// keepSignedIn makes a client of newClient outlast its session. The session is below the floorCheck, so that it signs
-// that one's requests too.
+// keepSignedIn makes a client of newClient outlast its session. The floorCheck wraps the session, so that the
+// session also signs the requests of the check.
 func keepSignedIn(client *api.Client, at *identity.SignIn, s Session) {
 	plain := &http.Client{Transport: PlainTransport(client)}
 	session := &jobSession{at: at, servers: client.Servers, timeout: client.Timeout, next: plain, session: s}
