@@ -31,8 +31,6 @@ import (
 )
 
 const (
-	// minNodeProtocol is the lowest protocol of a node that the agent works with.
-	minNodeProtocol = 5
 	// pollGap is the minimum time between two polls.
 	pollGap = 200 * time.Millisecond
 	// pollDefault is the time between polls if the node does not name one.
@@ -374,7 +372,7 @@ func (p *Poller) Exchange(ctx context.Context, req *api.PollRequest, resp *api.P
 				}
 				return err
 			}
-			if resp.Protocol < minNodeProtocol {
+			if resp.Protocol < protocol.LowestNode {
 				tooOld = nodeTooOld(n)
 				return tooOld
 			}
@@ -400,7 +398,7 @@ func (p *Poller) Exchange(ctx context.Context, req *api.PollRequest, resp *api.P
 	return err
 }
 
-// nodeTooOld returns the error for a node below minNodeProtocol. The agent ignores the whole answer of such a node, because
+// nodeTooOld returns the error for a node below protocol.LowestNode. The agent ignores the whole answer of such a node, because
 // the node would withhold conditions that the agent must check before a change.
 func nodeTooOld(n api.NodeAddr) error {
 	return api.Errorf(api.CodeUnavailable, "node %s is too old for this agent, which takes no commands from it", cmp.Or(n.ID, n.Addr)).

@@ -9,6 +9,9 @@ import "redflag/api"
 // Current is the number of this version. It rises when agents learn something that a node must know of.
 const Current = 5
 
+// LowestNode is the lowest number of a node from which an agent takes commands.
+const LowestNode = 5
+
 // The numbers that never change. docs/reference/agent-update.md has what they promise.
 const (
 	// First is the number of an agent that sends none. It begins a command at once, and announces nothing.
