@@ -192,6 +192,9 @@ func (d *debInstaller) Revert(ctx context.Context, job *Job) error {
 		return err
 	}
 	err = d.configuration(job).RollBack(ctx, &job.New, changes, func() error { return d.revertPackage(ctx, job, b) })
+	if !errors.Is(err, transaction.ErrDetached) && b.Lost == "" { // after RollBack, which takes a changed file for an edit, and keeps it
+		err = errors.Join(err, b.restoreFiles(d.Store.Path(job.New.Name, dirBefore)))
+	}
 	if err != nil {
 		return err
 	}
@@ -214,11 +217,6 @@ func (d *debInstaller) revertPackage(ctx context.Context, job *Job, b *debBefore
 	}
 	if finishErr := d.configurePending(ctx, job); errors.Is(finishErr, transaction.ErrDetached) {
 		return finishErr
-	}
-	for _, f := range b.Files {
-		if restoreErr := f.restore(d.Store.Path(job.New.Name, dirBefore)); restoreErr != nil {
-			return errors.Join(err, restoreErr)
-		}
 	}
 	if job.Old != nil {
 		// Trust dpkg's database and not its exit code: the package may be in place although a script has failed, or

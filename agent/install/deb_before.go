@@ -37,7 +37,7 @@ type debBefore struct {
 	Package dpkg.Package `json:"package"`
 	// Unfinished lists the packages that were already half-installed before the install.
 	Unfinished []dpkg.Package `json:"unfinished,omitempty"`
-	// Files is only read; see savedFile.
+	// Files is read from stored data, and never written. See savedFile.
 	Files []savedFile `json:"files,omitempty"`
 	// Lost says why a rollback cannot restore the package. It is empty if a rollback can.
 	Lost string `json:"lost,omitempty"`

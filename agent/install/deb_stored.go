@@ -15,6 +15,16 @@ type savedFile struct {
 	Copy string `json:"copy,omitempty"`
 }
 
+// restoreFiles restores the configuration files that such an agent has saved in dir.
+func (b *debBefore) restoreFiles(dir string) error {
+	for _, f := range b.Files {
+		if err := f.restore(dir); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (f savedFile) restore(dir string) (err error) {
 	f.Missing = f.Copy == ""
 	if !f.Missing {
