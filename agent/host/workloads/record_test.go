@@ -1,6 +1,7 @@
 package workloads
 
 import (
+	"encoding/json"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -32,4 +33,13 @@ func TestVictims(t *testing.T) {
 		require.Equal(t, c.afterInstall, r.Victims([]string{"web.service"}, only(c.now), true) != nil, name)
 		require.Equal(t, c.inSoak, r.Victims([]string{"web.service"}, only(c.now), false) != nil, name)
 	}
+}
+
+// An agent of 1.1.0 has recorded the services before a patch set.
+func TestStoredRecordShowsWhatKeptRestarting(t *testing.T) {
+	const stored = `{"daemons":{"calm.service":{"name":"calm.service","restarts":2},"web.service":{"name":"web.service","restarts":3}}}`
+	var r Record
+	require.NoError(t, json.Unmarshal([]byte(stored), &r))
+	r.DeriveUnstable()
+	require.Equal(t, map[string]int{"web.service": 3}, r.Unstable)
 }

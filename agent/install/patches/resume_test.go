@@ -38,6 +38,24 @@ func (b box) losePower(t *testing.T, r versions.Record, set []byte, during strin
 	require.Error(t, dpkg.Run())
 }
 
+// The set has upgraded the agent's own package, and the agent that began it has stored no plan.
+func TestPatchSetContinuesWithoutAStoredPlan(t *testing.T) {
+	b := patchBox(t)
+	r, set := patchSet(t)
+	b.Begin(t, install.Progress{New: r})
+	replaced := errors.New("the agent is replaced")
+	require.ErrorIs(t, b.Work(t, set, func(step string) error {
+		if step == string(install.StageApplying)+" journalled" {
+			return replaced
+		}
+		return nil
+	}), replaced)
+	require.NoError(t, os.Remove(b.Engine(t).Store.Files(&r, r.FileName+".plan")))
+
+	require.NoError(t, b.Work(t, set, nil))
+	require.Equal(t, allNew, b.Packages(t))
+}
+
 // Each kernel is a new package. Of such a package, dpkg has noted too little for apt to recognise its version.
 func TestPatchSetContinuesAfterAPowerCutInANewPackage(t *testing.T) {
 	b := patchBox(t)

@@ -25,6 +25,8 @@ func TestCacheOfOwnListsStaysOffTheDisk(t *testing.T) {
 	stale := m.Path("dev/shm/redflag-apt-1")
 	require.NoError(t, os.MkdirAll(stale, 0o700))
 	require.NoError(t, os.Chtimes(stale, time.Time{}, time.Now().Add(-24*time.Hour)))
+	require.NoError(t, os.MkdirAll(m.ListsDir, 0o755))
+	require.NoError(t, os.WriteFile(m.Path("own/lists.bin"), nil, 0o644)) // as an agent of 1.0.0 has left it
 	manager := apt.New(m.System)
 	cachesAfterScan := func() []string {
 		require.NoError(t, manager.Refresh(t.Context(), m.Path("redflag"), ""))
