@@ -182,7 +182,7 @@ func writeJSON(w http.ResponseWriter, value any, err error) {
 		}
 		status = e.Code.HTTPStatus()
 		if code := local.RefusalCode(err); code != "" {
-			e = api.Errorf(code, "%v", err)
+			e = api.Errorf(code, "%v", err) // the package manager's helper may be the machine's first binary, which may go by the text
 		}
 		value = e
 	}
