@@ -139,7 +139,7 @@ func (p *Installer) MayWidenRevert(job *install.Job) bool {
 }
 
 // partialError describes a machine on which a failed patch set was not, or not fully, rolled back. It wraps
-// ErrNoRollback.
+// install.ErrNoRollback.
 type partialError string
 
 func (e partialError) Error() string { return string(e) }
