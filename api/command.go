@@ -307,7 +307,7 @@ type Command struct {
 	// to agents, which delay a change until a window is open.
 	Windows string `json:"windows,omitempty"`
 	// Announce says what the agent does before it changes the machine, and Soaks that a soak may follow.
-	// They are sent only to agents that poll with QueryAnnounces.
+	// They are sent only to agents that announce their changes.
 	Announce AnnounceRule `json:"announce,omitempty"`
 	Soaks    bool         `json:"soaks,omitempty"`
 	// Terms are sent to the same agents.

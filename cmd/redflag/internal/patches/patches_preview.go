@@ -80,7 +80,7 @@ func (p *preview) printNotes(cmd *cobra.Command) {
 	all := func(names []string) string { return cli.Plain(strings.Join(names, ", ")) }
 	for _, w := range []struct{ names, text, next string }{
 		{all(p.Superseded), "update left out, because the repository no longer offers it: newer versions have replaced %s", "to get the newer versions, scan the machines and then approve again; to scan, run: redflag patches scan"},
-		{all(p.AheadOfNodes), "update left out, because an agent must not be newer than the oldest node, or the version of a node is not known: %s", "upgrade all nodes first, and then approve again; to see their versions, run: redflag nodes"},
+		{all(p.AheadOfNodes), "update left out, because an agent must not be newer than the oldest node, or the version of a node is not known: %s", "upgrade all nodes, remove those that are lost, and then approve again; to see their versions, run: redflag nodes"},
 		{all(p.Stopped), "update left out, because the distribution has stopped its phased release (usually a sign of a regression): %s", "wait for the next version of the package; to approve this version anyway, name the package with --only"},
 		{all(p.NoFile), "update left out, because its repository is not part of this patch set, or is a directory on a machine's own disk: %s", "if a warning above names the repository, repair the repository; if it is a local directory, serve it over HTTP"},
 		{all(p.Unknown), "update left out, because no repository of the set has it: %s", "look above for a repository that was left out; if there is none, the node may have sent wrong data, so repeat the command with another node (--server)"},
