@@ -225,8 +225,11 @@ func planned(e CreateRollout, p api.Plan) CreateRollout {
 	return e
 }
 
-// The bytes of an entry must never change, because the migration reads old logs. The state that entries produce at
-// Floor must not change either, because nodes of the last release apply the same log.
+// The bytes of an entry must never change, because the migration reads old logs.
+//
+// The files state*.hex have the hashes of the states that the samples produce at Floor. No release has written them, so
+// they show only that an effect has changed since they were last updated. Such a change is a fault, because nodes of the
+// last release apply the same log. TestNewestReleasesLog in e2e/compat compares with what that release has stored.
 func TestGoldenEntries(t *testing.T) {
 	r := newRig(t)
 	seen := map[EntryType]int{}
@@ -269,12 +272,13 @@ func TestGoldenEntries(t *testing.T) {
 	golden(t, "state-11.hex", sum)
 }
 
-// amend applies samples, although they lack signatures and are from before the tokens that limit labels.
+// amend applies samples without asking for signatures. It first adapts those that this version would refuse, because
+// their bytes must not change.
 func (r *rig) amend(samples []body) {
 	r.Helper()
 	for _, b := range samples {
 		switch e := b.(type) {
-		case Announce: // of levels below Floor; the later samples depend on their indexes
+		case Announce: // its level is below Floor; a Tick keeps the indexes of the later samples
 			b = Tick{}
 		case InitCluster:
 			e.Level = Floor
