@@ -40,7 +40,7 @@ func (e ChangeSettings) apply(t *tx) []*api.Error {
 
 // retryAfterDowngrade gives a command another try if its agent was downgraded after receiving the command. It reports
 // whether it added a try. An agent of 0.3.0 or earlier cannot wait for permission to begin, and reports that the
-// deadline has passed instead. Only nodes of 1.2.0 and earlier mark such reports, so this rule goes with their level.
+// deadline has passed instead. AgentReports.Earlier marks the reports of such an agent.
 func (t *tx) retryAfterDowngrade(agentID string, r *api.Report) bool {
 	if r.State != api.StateFailed || r.Failure == nil || r.Failure.Class != api.ErrorDeadline {
 		return false

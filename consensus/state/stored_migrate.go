@@ -19,8 +19,8 @@ const (
 )
 
 // MigrateRows converts the rows of a state below Floor, and raises it to Level. The applied index stays, so that
-// ApplyStored can continue with the log; EndStoredLevel completes the conversion. The result is not the same on all nodes, so only one node may do this, and
-// must begin an epoch afterwards.
+// ApplyStored can continue with the log; EndStoredLevel completes the conversion. The result is not the same on all
+// nodes, so only one node may do this, and must begin an epoch afterwards.
 func (m *Machine) MigrateRows(now time.Time) error {
 	return m.convert(now, func(t *tx) {
 		levels := t.levels()
@@ -130,8 +130,8 @@ func (t *tx) migrateTotals() {
 }
 
 // migrateBlocks blocks the package versions of each set that is paused, or has halted because of failures. Aborted
-// sets get no block. Each set counts as published when its first rollout was created. So a set that a person has rolled out after another
-// set was stopped is not held back.
+// sets get no block. Each set counts as published when its first rollout was created. So a set that a person has rolled
+// out after another set was stopped is not held back.
 func (t *tx) migrateBlocks() {
 	t.deleteBlocks()
 	for _, a := range t.machine.index.assignments { // sorted from newest to oldest

@@ -12,9 +12,8 @@ import (
 	"redflag/api"
 )
 
-// migrateStops converts the rows from below levelStops. Pauses, halts,
-// aborts and plans move from rollouts to assignments (the lasting records of which version machines should have).
-// Failed machines are recorded as broken.
+// migrateStops converts the rows from below levelStops. Pauses, halts, aborts and plans move from rollouts to
+// assignments (the lasting records of which version machines should have). Failed machines are recorded as broken.
 func (t *tx) migrateStops() {
 	x := t.machine.index
 	t.migrateLateSuccesses()

@@ -37,8 +37,8 @@ func (m *Machine) ApplyStored(e Entry, level int) (refused string, err error) {
 	return describeRefusal(b, now, result.Err()), nil
 }
 
-// EndStoredLevel must follow the last entry that was written at a level, and MigrateRows if there is none. It puts the
-// stops and blocks into force that did not hold back the entries of that level.
+// EndStoredLevel puts into force the stops and blocks that did not exist at a level, and so must not hold back its
+// entries. Call it after the last entry of that level, or after MigrateRows if the tail is empty.
 func (m *Machine) EndStoredLevel(level int, now time.Time) error {
 	return m.convert(now, func(t *tx) {
 		for _, a := range t.machine.index.assignments {
@@ -99,7 +99,8 @@ func (t *tx) keepStoredRules(b body) {
 // keepsAssignments reports whether the version of a rollout stays assigned to its machines.
 func (t *tx) keepsAssignments() bool { return t.storedLevel == 0 || t.storedLevel >= levelAssignments }
 
-// draw chooses n agents for a wave. A tail must get the agents that have then run the commands.
+// draw chooses n agents for a wave. For an entry of the tail, it chooses them as the release of that entry did, because
+// later entries have the reports of these agents.
 func (t *tx) draw(from *roaring.Bitmap, n int, seed string) *roaring.Bitmap {
 	if t.keepsAssignments() {
 		return drawAgents(from, n, seed)
