@@ -24,11 +24,7 @@ func TestJoinAfterAnUpgrade(t *testing.T) {
 			if founder != compat.Newest {
 				tier.Release(t, "needs the binary of a second release")
 			}
-			r := newReleased(t, founder)
-			r.Env = append(r.Env, "REDFLAG_PLAIN_KEYS=true", "REDFLAG_PASSPHRASE=")
-			for i := range r.nodes {
-				r.nodes[i].mesh, r.nodes[i].api = testport.Addr(t), testport.Addr(t)
-			}
+			r := newAtFreePorts(t, founder)
 			today, newest := r.Bin, harness.ReleasedBinary(t, compat.Newest)
 			r.Bin = harness.ReleasedBinary(t, founder)
 			nodes, _ := r.create()

@@ -12,6 +12,7 @@ import (
 	"redflag/api"
 	"redflag/e2e/compat"
 	"redflag/e2e/harness"
+	"redflag/internal/testing/testport"
 )
 
 // released is a cluster of three nodes and two agents whose data a released version has stored.
@@ -37,6 +38,17 @@ func newReleased(t *testing.T, version string) released {
 	m := harness.NewMesh(t)
 	m.Env = []string{"REDFLAG_CREDENTIAL=" + m.Path("eu1", "operator.json"), "REDFLAG_PLAIN_KEYS=false", "REDFLAG_PASSPHRASE=" + compat.Passphrase}
 	return released{m, version, slices.Clone(recordedNodes)}
+}
+
+// newAtFreePorts is newReleased for a cluster that is not recorded, and so can run beside others.
+func newAtFreePorts(t *testing.T, version string) released {
+	t.Helper()
+	r := newReleased(t, version)
+	r.Env = append(r.Env, "REDFLAG_PLAIN_KEYS=true", "REDFLAG_PASSPHRASE=") // each use of a passphrase takes a second
+	for i := range r.nodes {
+		r.nodes[i].mesh, r.nodes[i].api = testport.Addr(t), testport.Addr(t)
+	}
+	return r
 }
 
 // unpackReleased returns a cluster with the data of some archives of a release.

@@ -15,7 +15,6 @@ import (
 	"redflag/consensus/state"
 	"redflag/e2e/compat"
 	"redflag/e2e/harness"
-	"redflag/internal/testing/testport"
 	"redflag/internal/testing/tier"
 )
 
@@ -25,11 +24,7 @@ import (
 func TestUpgradeNodeByNode(t *testing.T) {
 	t.Parallel()
 	old := harness.ReleasedBinary(t, compat.Newest)
-	r := newReleased(t, compat.Newest)                                      // old binaries open recorded data only on the recording machine, until it expires
-	r.Env = append(r.Env, "REDFLAG_PLAIN_KEYS=true", "REDFLAG_PASSPHRASE=") // each use of a passphrase takes a second
-	for i := range r.nodes {
-		r.nodes[i].mesh, r.nodes[i].api = testport.Addr(t), testport.Addr(t)
-	}
+	r := newAtFreePorts(t, compat.Newest) // old binaries open recorded data only on the recording machine, until it expires
 	today := r.Bin
 	r.Bin = old
 	nodes, agents := r.create()
