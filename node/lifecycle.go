@@ -164,7 +164,7 @@ func (n *Node) openCluster(ctx context.Context, b *identity.Bootstrap) (*consens
 		},
 	})
 	if err != nil {
-		return nil, fmt.Errorf("open cluster state: %w", migrate.Explain(err))
+		return nil, fmt.Errorf("open cluster state: %w", migrate.Explain(err, n.cfg.ID, n.cfg.DataDir))
 	}
 	n.cluster.Store(cluster)
 	n.replica = &replica.Replica{Self: n.self, Cluster: cluster, Export: n.export}
@@ -358,17 +358,17 @@ func (n *Node) runParts(ctx context.Context, apiLn net.Listener) error {
 		g.Go(func() error { return part(ctx) })
 	}
 	g.Go(func() error {
-		if err := n.replica.Cluster.RunOnLeader(ctx, n.leader.Lead); ctx.Err() == nil {
+		if err := n.replica.Cluster.RunOnLeader(ctx, n.leader.Lead); ctx.Err() == nil && !errors.Is(err, consensus.ErrClosed) {
 			return err
 		}
-		return nil
+		return nil // if Raft has stopped, Failed says why
 	})
 	g.Go(func() error {
 		select {
 		case <-ctx.Done():
 			return nil
 		case err := <-n.replica.Cluster.Failed():
-			return fmt.Errorf("the replicated state is broken: %w", migrate.Explain(err))
+			return fmt.Errorf("the replicated state is broken: %w", migrate.Explain(err, n.cfg.ID, n.cfg.DataDir))
 		}
 	})
 	err := g.Wait()

@@ -58,7 +58,7 @@ func (r *Report) CheckKey(nodeID, keyID, dataDir string) error {
 	if slices.ContainsFunc(r.nodes, func(n api.Node) bool { return n.ID == nodeID && n.KeyID == keyID }) {
 		return nil
 	}
-	return errBehind(nodeID, dataDir)
+	return errBehind(dataDir).WithHint("%s", howToJoinLater(nodeID, dataDir))
 }
 
 // Snapshot migrates a state that was restored from a snapshot, if the state is old. A snapshot has no tail.
@@ -74,7 +74,7 @@ func Snapshot(m *state.Machine, now time.Time) error {
 func (r *Report) Lines() []string {
 	lines := []string{"the database was migrated to the format of this version"}
 	if r.Tail > 0 {
-		lines = append(lines, fmt.Sprintf("%d entries were only in the log, because the old version was not stopped cleanly; they were applied with the rules of this version", r.Tail))
+		lines = append(lines, fmt.Sprintf("the last entries were only in the log (%d), because the old version was not stopped cleanly; they were applied with the rules of this version", r.Tail))
 	}
 	for _, request := range r.Refused {
 		lines = append(lines, "refused: "+request)

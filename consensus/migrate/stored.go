@@ -76,7 +76,7 @@ func (s *Stored) CheckAlone(nodeID, dataDir string) error {
 	case member && len(s.Nodes) == 1:
 		return nil
 	case !member || s.levels.Node(nodeID) >= state.Floor:
-		return errBehind(nodeID, dataDir)
+		return errBehind(dataDir).WithHint("%s; or %s", howToCatchUp, howToJoinLater(nodeID, dataDir))
 	}
 	return api.Errorf(api.CodeConflict, "the data in %s is from before %s, and the %d nodes of its cluster cannot migrate it separately: nothing was changed", dataDir, floorRelease, len(s.Nodes)).
 		WithHint("stop all nodes, and run redflag node recover on the last leader, which has the highest term and then index (here: term %d, index %d). "+
@@ -86,13 +86,18 @@ func (s *Stored) CheckAlone(nodeID, dataDir string) error {
 }
 
 // errBehind refuses old data of a node whose cluster has gone on.
-func errBehind(nodeID, dataDir string) error {
-	return api.Errorf(api.CodeConflict, "the data in %s still has changes from before %s that this version cannot apply as the other nodes have: nothing was changed", dataDir, floorRelease).
-		WithHint("%s; or %s", howToCatchUp, HowToRejoin(nodeID, dataDir))
+func errBehind(dataDir string) *api.Error {
+	return api.Errorf(api.CodeConflict, "the data in %s still has changes from before %s that this version cannot apply as the other nodes have: nothing was changed", dataDir, floorRelease)
 }
 
-// howToCatchUp says how a node gets past the old entries of a cluster that has reached state.Floor.
+// howToCatchUp says how a node gets past the old entries of a cluster that has reached state.Floor. It is no advice for a
+// node whose log may name it as the only voter: such a node would elect itself.
 const howToCatchUp = "run " + floorRelease + " on this node until all nodes have at least that version and this one has caught up, stop it cleanly, and upgrade it again"
+
+// howToJoinLater says how a node avoids the old entries: once all others are upgraded, none of them sends any.
+func howToJoinLater(nodeID, dataDir string) string {
+	return "upgrade all other nodes first, and then " + HowToRejoin(nodeID, dataDir)
+}
 
 // HowToRejoin says how a node joins its cluster as a new one, without losing what only its data directory has.
 func HowToRejoin(nodeID, dataDir string) string {
@@ -102,10 +107,10 @@ func HowToRejoin(nodeID, dataDir string) string {
 
 // Explain adds what the operator must do to an error that has stopped the state because of old entries. It returns any
 // other error as it is.
-func Explain(err error) error {
+func Explain(err error, nodeID, dataDir string) error {
 	if !errors.Is(err, state.ErrBelowFloor) {
 		return err
 	}
 	return api.Errorf(api.CodeConflict, "this node has received changes from before %s, which this version cannot apply as the other nodes have", floorRelease).
-		WithHint("%s; or upgrade all other nodes first, and then %s", howToCatchUp, HowToRejoin("ID", "its data directory"))
+		WithHint("%s", howToJoinLater(nodeID, dataDir))
 }
