@@ -88,6 +88,9 @@ func (c *Cluster) proposal(typ state.EntryType, body any) (once func(context.Con
 	if err != nil {
 		return nil, err
 	}
+	if c.State().IsTooNew(entry) { // the change in a signed request shows only in its entry
+		return nil, tooNew()
+	}
 	return func(ctx context.Context) (state.Result, error) { return c.proposeOnce(ctx, entry) }, nil
 }
 
