@@ -25,7 +25,8 @@ const (
 	downgradeRetry = time.Minute
 )
 
-// DowngradeError says why this node cannot save Config.DowngradeFile, or is nil.
+// DowngradeError says why this node cannot save Config.DowngradeFile, or the snapshot with which it drops the start
+// of its log. Either failure holds up the upgrade. It is nil otherwise.
 func (c *Cluster) DowngradeError() error {
 	failure := c.downgradeFailure.Load()
 	if failure == nil || !c.upgrading() {

@@ -45,6 +45,7 @@ func (c *Cluster) dropLogPrefix() {
 		err := c.snapshotAndDrop()
 		switch {
 		case err == nil:
+			c.downgradeFailure.Store(nil)
 			return
 		case errors.Is(err, raft.ErrNothingNewToSnapshot): // Raft has applied no entry since the start
 			ctx, cancel := context.WithTimeout(c.ctx, pause.Next())
@@ -54,6 +55,7 @@ func (c *Cluster) dropLogPrefix() {
 			}
 			cancel()
 		case c.ctx.Err() == nil:
+			c.downgradeFailure.Store(&err)
 			c.cfg.Logger.Warn("the upgrade waits for a snapshot of this node's state", telemetry.KeyError, err)
 			backoff.Sleep(c.ctx, pause.Next())
 		}
