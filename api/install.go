@@ -69,6 +69,9 @@ type Install struct {
 	UnpackedFiles int   `json:"unpacked_files,omitempty"`
 	// Restart names the systemd services that the machine restarts before the checks, and after a rollback.
 	Restart []string `json:"restart,omitempty"`
+	// RestartChecked makes the machine restart the services that the checks name, if the payload can have changed them,
+	// and requires them to stay up. Publishing sets it.
+	RestartChecked bool `json:"restart_checked,omitempty"`
 	// Checks must all pass within CheckWithin after the install, or the machine
 	// rolls back to the previous version.
 	Checks      []HealthCheck `json:"checks,omitempty"`

@@ -31,6 +31,7 @@ func (i *Install) validateConfined() error {
 	rest.Type, rest.Checks, rest.CheckWithin, rest.StepTimeout, rest.Reboot, rest.Confined = "", nil, 0, 0, "", false
 	rest.ContactWithin = 0
 	rest.CheckServices = false
+	rest.RestartChecked = false
 	if len(rest.Params) == 0 {
 		rest.Params = nil
 	}

@@ -27,7 +27,6 @@ func (p *Publisher) check(ctx context.Context, file, name, version string, how *
 		p.warn(fmt.Sprintf("machines get the file as %s: %q is not a valid file name on every system", name, base), "")
 	}
 	p.warnOfSecrets(how)
-	p.warnOfOldProcess(how)
 	var err error
 	switch how.Kind() {
 	case api.InstallDeb:

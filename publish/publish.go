@@ -122,6 +122,9 @@ func (p *Publisher) File(ctx context.Context, path, name, version string, how *a
 	if err != nil {
 		return api.Artifact{}, err
 	}
+	if how, err = p.withRestarts(ctx, name, version, how); err != nil {
+		return api.Artifact{}, err
+	}
 	if err := p.check(ctx, path, name, version, how); err != nil {
 		return api.Artifact{}, err
 	}

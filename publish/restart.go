@@ -1,24 +1,21 @@
 package publish
 
 import (
-	"slices"
-	"strings"
+	"context"
 
 	"redflag/api"
 )
 
-// warnOfOldProcess warns of each check of a unit that nothing restarts. Only a file and an archive have no scripts for that.
-func (p *Publisher) warnOfOldProcess(how *api.Install) {
-	if how == nil || (how.Kind() != api.InstallFile && how.Kind() != api.InstallArchive) {
-		return
+// withRestarts returns how with the restart of the services that its checks name, without which a check would test the
+// old process. A version that is already signed keeps its meaning.
+func (p *Publisher) withRestarts(ctx context.Context, name, version string, how *api.Install) (*api.Install, error) {
+	restarting := how.WithRestartOfChecked()
+	if restarting == how {
+		return how, nil
 	}
-	for _, c := range how.Checks {
-		isChecked := func(unit string) bool {
-			return strings.TrimSuffix(unit, ".service") == strings.TrimSuffix(c.Target, ".service")
-		}
-		if c.Kind == api.CheckUnit && !slices.ContainsFunc(how.Restart, isChecked) {
-			p.warn("nothing restarts "+c.Target+", so its check sees only the old process",
-				"if the service runs this payload, publish it with --restart "+c.Target)
-		}
+	published, err := p.publishedVersions(ctx, name)
+	if err != nil || repeatsInstall(published, version, how) {
+		return how, err
 	}
+	return restarting, nil
 }

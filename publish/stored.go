@@ -2,6 +2,7 @@ package publish
 
 import (
 	"cmp"
+	"reflect"
 	"slices"
 
 	"redflag/api"
@@ -15,6 +16,14 @@ func repeatsPlatform(published []trust.Target, version string, given *api.Target
 	return slices.ContainsFunc(published, func(t trust.Target) bool {
 		signed := cmp.Or(t.Custom.For, &api.TargetFor{})
 		return t.Custom.Version == version && slices.Equal(signed.OS, given.OS) && slices.Equal(signed.Arch, given.Arch)
+	})
+}
+
+// repeatsInstall reports whether a version is already signed with exactly the install that the operator has given.
+// Versions up to 1.2.0 did not add the restart of checked services, and repeating their publication must be no conflict.
+func repeatsInstall(published []trust.Target, version string, given *api.Install) bool {
+	return slices.ContainsFunc(published, func(t trust.Target) bool {
+		return t.Custom.Version == version && reflect.DeepEqual(t.Custom.Install, given)
 	})
 }
 

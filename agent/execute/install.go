@@ -109,7 +109,7 @@ const containersStop = time.Minute
 
 // startsApplication reports whether an install starts containers or restarts services, and waits for them.
 func startsApplication(how *api.Install) bool {
-	return how != nil && len(how.Images)+len(how.Restart) > 0
+	return how != nil && len(how.Images)+len(how.Services()) > 0
 }
 
 // continueInstall continues the install from its recorded progress until it finishes.
@@ -140,6 +140,8 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 		NoReboot:   !e.allowReboot,
 		WindowOpen: func() bool { return e.windowOpen(t) },
 		SkipsEmpty: t.terms.SkipsEmpty,
+		// A service may need its lock to start.
+		RestartsOutdated: func() { freeing.Reset(containersStop) },
 		Watch: func(s install.Stage) {
 			t.log.Debug("install stage", "stage", string(s))
 			e.setPhase(t, phaseOf(s))

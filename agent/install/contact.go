@@ -27,7 +27,6 @@ func (e *Engine) checkHealthAndContact(ctx context.Context, how Installer, job *
 	if checks := len(job.Spec().Checks); checks > 0 {
 		job.Log.Info("health gate passed", "checks", checks)
 	}
-	e.warnOfOldProcesses(ctx, job)
 	k, ok := how.(KernelChanger)
 	onTrial := ok && k.RunsTrialKernel(job) // the machine has rebooted although its reboot command seemed to fail
 	unchangedSinceContact := job.Confirmed && job.Restart == RestartNone && !onTrial

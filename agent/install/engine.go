@@ -142,7 +142,7 @@ func (e *Engine) runStage(ctx context.Context, how Installer, job *Job) (done bo
 			}
 			return false, err
 		}
-		e.recordInvocations(steady, how, job)
+		e.recordUnits(steady, job)
 		return false, e.enterStage(job, StageApplying)
 	case StageApplying:
 		return false, e.apply(steady, how, job)
@@ -218,13 +218,13 @@ func (e *Engine) apply(ctx context.Context, how Installer, job *Job) error {
 	if errors.Is(err, transaction.ErrDetached) {
 		return err
 	}
-	if err == nil {
-		err = e.restartUnits(ctx, job)
-	}
 	if err != nil {
 		return e.startRollback(job, err)
 	}
 	job.Restart = restart
+	if err := e.restartAfterApply(ctx, how, job); err != nil {
+		return e.startRollback(job, err)
+	}
 	job.Awaits = restart == RestartModule
 	job.Log.Info("version switched", "to", job.New.Version, "restart", string(restart))
 	switch restart {

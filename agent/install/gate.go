@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"io"
+	"slices"
 	"time"
 
 	"redflag/agent/host/process"
@@ -18,15 +19,20 @@ const (
 	DefaultCheckWithin = time.Minute
 	// gateEvery is the pause between two rounds of health checks.
 	gateEvery = time.Second
+	// StayUp is how long the service of a unit check must run without a restart, once all checks have passed.
+	StayUp = 20 * time.Second
 )
 
 // verify lets the installer check the machine after an install.
 func (e *Engine) verify(ctx context.Context, how Installer, job *Job) error {
-	if err := e.checkUnitsKeepRunning(context.WithoutCancel(ctx), job); err != nil {
-		return e.addUnitLogs(ctx, job, err)
+	w, watches := how.(ServiceWatcher)
+	if !watches {
+		if err := e.checkUnitsKeepRunning(context.WithoutCancel(ctx), job); err != nil {
+			return e.addUnitLogs(ctx, job, err)
+		}
 	}
 	err := how.Verify(context.WithoutCancel(ctx), job)
-	if w, ok := how.(ServiceWatcher); ok && err != nil {
+	if watches && err != nil {
 		return w.JudgeFailure(ctx, job, err, func() error { return e.runHealthChecks(ctx, how, job) })
 	}
 	return err
@@ -41,7 +47,8 @@ func checksOf(how Installer, job *Job) []api.HealthCheck {
 }
 
 // runHealthChecks repeats the job's health checks until all of them pass in one round, and returns an error if the
-// time limit passes first.
+// time limit passes first. The checked services must then stay up. One that the job has not restarted gets further chances
+// within the time limit, because after a reboot it may only have lacked its database.
 func (e *Engine) runHealthChecks(ctx context.Context, how Installer, job *Job) error {
 	if err := e.awaitFirstPoll(ctx, job); err != nil {
 		return err
@@ -50,8 +57,49 @@ func (e *Engine) runHealthChecks(ctx context.Context, how Installer, job *Job) e
 	if len(wanted) == 0 {
 		return nil
 	}
-	err := retryChecks(ctx, job.CheckWithin(), &job.Out.Tail, func(ctx context.Context, out io.Writer) error { return checks.Run(ctx, wanted, out) })
-	return e.addUnitLogs(ctx, job, err)
+	round := func(ctx context.Context, out io.Writer) error { return checks.Run(ctx, wanted, out) }
+	for deadline := time.Now().Add(job.CheckWithin()); ; {
+		if err := retryChecks(ctx, job.CheckWithin(), &job.Out.Tail, round); err != nil {
+			return e.addUnitLogs(ctx, job, err)
+		}
+		ended := e.watchServices(ctx, job, api.CheckedServices(wanted))
+		switch {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case ended == "":
+			return nil
+		case slices.Contains(job.unitsToRestart(), unitOf(ended)) || time.Now().After(deadline):
+			job.Out.Add(workloads.LastLines(ctx, e.Host.Machine.System, ended))
+			return api.Failf(api.ErrorHealth, "unit:%s: the service did not stay up for %s", ended, StayUp)
+		}
+	}
+}
+
+// watchServices watches running services for the time StayUp, and returns the first that stops or starts anew, or "". It
+// skips a service that has been running since before the install. One that systemd starts on demand may end without an error.
+func (e *Engine) watchServices(ctx context.Context, job *Job, names []string) (ended string) {
+	if !job.Spec().RestartChecked {
+		return ""
+	}
+	runs := map[string]string{}
+	names = slices.DeleteFunc(names, func(name string) bool {
+		runs[name] = e.Host.Machine.Invocation(ctx, name)
+		return runs[name] != "" && runs[name] == job.Invocations[name]
+	})
+	for end := time.Now().Add(StayUp); len(names) > 0 && time.Now().Before(end) && backoff.Sleep(ctx, gateEvery); {
+		for _, name := range names {
+			run := e.Host.Machine.Invocation(ctx, name)
+			sameRun := run == "" || runs[name] == "" || run == runs[name]
+			if sameRun && e.isRunning(ctx, unitOf(name)) {
+				continue
+			}
+			now, _ := e.Host.Machine.Services(ctx, unitOf(name)) // after an error, the service counts as ended
+			if s := now[unitOf(name)]; !s.OnDemand || s.Failed || s.Restarts > 0 {
+				return name
+			}
+		}
+	}
+	return ""
 }
 
 // addUnitLogs adds the last log lines of the restarted services to the job's output if err is not nil. It returns

@@ -2,7 +2,14 @@
 
 package install
 
-import "os/exec"
+import (
+	"context"
+	"os/exec"
+	"time"
+
+	"redflag/agent/host/process"
+	"redflag/agent/host/system"
+)
 
 func systemBootID() (string, error) { return readBootID("/proc/sys/kernel/random/boot_id") }
 
@@ -18,3 +25,12 @@ func notePendingReboot(string) error { return nil }
 
 // userLoggedOn always returns false, because only on Windows does a logged-on user delay a reboot.
 func userLoggedOn() bool { return false }
+
+// hasOtherServiceManager reports whether restartWithoutSystemd works on the machine.
+func hasOtherServiceManager(s *system.System) bool { return s.Exists("run/openrc/softlevel") }
+
+// restartWithoutSystemd restarts or starts a service of OpenRC.
+func restartWithoutSystemd(ctx context.Context, name string, within time.Duration) error {
+	_, err := process.Ask(ctx, process.Question{Argv: []string{"rc-service", name, "restart"}, Timeout: within})
+	return err
+}

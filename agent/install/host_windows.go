@@ -1,14 +1,17 @@
 package install
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/windows"
 	"golang.org/x/sys/windows/registry"
 
+	"redflag/agent/host/service"
 	"redflag/agent/host/system"
 )
 
@@ -82,4 +85,14 @@ func userLoggedOn() bool {
 		}
 	}
 	return false
+}
+
+// hasOtherServiceManager reports whether restartWithoutSystemd works on the machine.
+func hasOtherServiceManager(*system.System) bool { return true }
+
+// restartWithoutSystemd restarts or starts a Windows service.
+func restartWithoutSystemd(ctx context.Context, name string, within time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	return service.RestartOther(ctx, name)
 }

@@ -57,6 +57,12 @@ type Progress struct {
 	// Invocations holds systemd's invocation ID of each checked service from before the install. An unchanged ID
 	// shows that the service was not restarted.
 	Invocations map[string]string `json:"invocations,omitempty"`
+	// Definitions holds a hash of the unit files from before the install, for each service that the job may restart.
+	Definitions map[string]string `json:"definitions,omitempty"`
+	// Stopped lists those of them that were not running before the install.
+	Stopped []string `json:"stopped,omitempty"`
+	// Outdated lists the checked services whose program or libraries a patch set has replaced. They are restarted.
+	Outdated []string `json:"outdated,omitempty"`
 	// Awaits is true if an update module has asked for a restart, and has not been called to perform it yet.
 	Awaits bool `json:"awaits,omitempty"`
 	// Late is true if the job continues after a long wait for a reboot or a node. It must then make no further
@@ -162,6 +168,8 @@ type Job struct {
 	// which ignores the result. Otherwise a StayUpError skips the reboot, and any other error ends Run, so that the
 	// next Run continues at this point.
 	BeforeRestart func(ctx context.Context, undo bool) error
+	// RestartsOutdated, if not nil, is called before the services in Outdated are restarted.
+	RestartsOutdated func()
 	// NoReboot is true if the agent's configuration forbids patch sets to reboot the machine.
 	NoReboot bool
 	// WindowOpen reports whether the machine's maintenance window is open now; nil means that it always is.

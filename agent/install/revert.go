@@ -73,15 +73,18 @@ func (e *Engine) revert(ctx context.Context, how Installer, job *Job) error {
 		job.Log.Warn("rollback failed, trying again", telemetry.KeyError, err)
 		time.Sleep(e.Host.pauseBetweenReverts())
 	}
+	switched := err == nil
 	if err != nil {
 		job.Stuck = ClipCause(e.withOutput(job, err).Error())
-		if job.IsRollback && job.Old != nil {
+		_, inPart := how.(PartialReverter) // it has decided itself which version is current after an install
+		if (job.IsRollback || (job.Earlier && !inPart)) && job.Old != nil {
 			e.restoreCurrentRecord(how, job, *job.Old)
+			switched = true
 		}
 	} else if job.Old != nil {
 		job.Log.Info("previous version restored", "version", job.Old.Version)
 	}
-	if err == nil {
+	if switched {
 		e.restartAfterRevert(ctx, job)
 	}
 	if k, ok := how.(KernelChanger); ok && k.RevertNeedsReboot(ctx, job) {
@@ -175,7 +178,7 @@ func (e *Engine) reboot(ctx context.Context, how Installer, job *Job) error {
 		return e.skipRebootForUser(job, next)
 	}
 	if job.Tries >= MaxTries {
-		return e.afterSkippedReboot(how, job, next, job.notRebootedError())
+		return e.afterSkippedReboot(ctx, how, job, next, job.notRebootedError())
 	}
 	if k, ok := how.(KernelChanger); ok && returning {
 		if err := k.CheckOldKernel(context.WithoutCancel(ctx), job); err != nil {
@@ -195,7 +198,7 @@ func (e *Engine) reboot(ctx context.Context, how Installer, job *Job) error {
 	if err := job.beforeRestart(ctx); err != nil {
 		if why, ok := errors.AsType[StayUpError](err); ok {
 			job.Late = job.resumed
-			return e.afterSkippedReboot(how, job, next, why)
+			return e.afterSkippedReboot(ctx, how, job, next, why)
 		}
 		return err
 	}
@@ -231,7 +234,7 @@ func (e *Engine) reboot(ctx context.Context, how Installer, job *Job) error {
 		return context.Cause(ctx)
 	}
 	if refused {
-		return e.afterSkippedReboot(how, job, next, err)
+		return e.afterSkippedReboot(ctx, how, job, next, err)
 	}
 	return nil // the next call tries again, or gives up after MaxTries
 }
@@ -288,11 +291,16 @@ func (e *Engine) afterReboot(job *Job, next Stage) error {
 
 // afterSkippedReboot handles a reboot that did not happen, for the reason err. The install of a Postponer continues, and the reboot stays
 // pending. Any other install is rolled back. If the job was already rolling back, the rollback fails.
-func (e *Engine) afterSkippedReboot(how Installer, job *Job, next Stage, err error) error {
+func (e *Engine) afterSkippedReboot(ctx context.Context, how Installer, job *Job, next Stage, err error) error {
 	if p, ok := how.(Postponer); ok {
 		p.PostponeReboot(job, err)
 		job.Restart = RestartNone
 		job.BootID = ""
+		if next == StageVerifying && !job.Late { // the restarts were left to the reboot
+			if err := e.restartAfterApply(context.WithoutCancel(ctx), how, job); err != nil {
+				return e.startRollback(job, err)
+			}
+		}
 		return e.enterStage(job, next)
 	}
 	if next == StageVerifying {

@@ -65,6 +65,10 @@ func (b *boot) systemctl(c process.Command) error {
 	if slices.Contains(c.Argv, "is-active") {
 		return b.check(api.PatchesArtifact)
 	}
+	if slices.Contains(c.Argv, "--property=InvocationID") { // no install restarts the unit of that check
+		fmt.Fprintln(c.Out, "1")
+		return nil
+	}
 	r := b.Record()
 	for name, version := range r.Packages {
 		state := "active"

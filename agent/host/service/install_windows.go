@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/windows"
@@ -84,6 +85,42 @@ func writeConfig(o Options) error {
 		return err
 	}
 	return configure(map[string]any{"data-dir": dir})
+}
+
+// RestartOther restarts or starts another service than the agent's. Windows stops no service while those that depend on it
+// run, so they are restarted too.
+func RestartOther(ctx context.Context, name string) error {
+	manager, err := mgr.Connect()
+	if err != nil {
+		return err
+	}
+	defer manager.Disconnect() //nolint:errcheck // nothing is buffered
+	s, err := manager.OpenService(name)
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	dependents, err := s.ListDependentServices(svc.Active) // in the order in which to stop them
+	if err != nil {
+		return err
+	}
+	var all []*mgr.Service
+	for _, dependent := range dependents {
+		d, err := manager.OpenService(dependent)
+		if err != nil {
+			return err
+		}
+		defer d.Close()
+		all = append(all, d)
+	}
+	all = append(all, s)
+	for _, one := range all {
+		err = errors.Join(err, stop(ctx, one))
+	}
+	for _, one := range slices.Backward(all) {
+		err = errors.Join(err, one.Start())
+	}
+	return err
 }
 
 func stop(ctx context.Context, s *mgr.Service) error {

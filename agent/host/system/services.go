@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"iter"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -23,6 +24,13 @@ const (
 // file has been replaced, until they restart. unknown is true if some processes were not examined: that
 // takes root with the right to trace them, which only the service with --system has.
 func (s *System) OutdatedServices() (found []string, unknown bool) {
+	files, unknown := s.ReplacedCode()
+	return slices.Sorted(maps.Keys(files)), unknown
+}
+
+// ReplacedCode returns the paths of the replaced programs and libraries for each of the OutdatedServices.
+func (s *System) ReplacedCode() (found map[string][]string, unknown bool) {
+	found = map[string][]string{}
 	processes, _ := filepath.Glob(s.Path("proc/[0-9]*"))                                                             // the pattern is valid
 	unknown = len(processes) > maxProcesses || (len(processes) > 0 && !slices.Contains(processes, s.Path("proc/1"))) // /proc can hide them
 	for _, dir := range processes[:min(len(processes), maxProcesses)] {
@@ -31,7 +39,7 @@ func (s *System) OutdatedServices() (found []string, unknown bool) {
 			continue // the process has ended
 		}
 		service := serviceOf(string(groups))
-		if service == "" || slices.Contains(found, service) {
+		if service == "" {
 			continue
 		}
 		maps, err := os.Open(filepath.Join(dir, "maps"))
@@ -39,12 +47,13 @@ func (s *System) OutdatedServices() (found []string, unknown bool) {
 			unknown = unknown || errors.Is(err, fs.ErrPermission)
 			continue
 		}
-		if runsReplaced(io.LimitReader(maps, maxMaps)) {
-			found = append(found, service)
+		for _, path := range replacedIn(io.LimitReader(maps, maxMaps)) {
+			if !slices.Contains(found[service], path) {
+				found[service] = append(found[service], path)
+			}
 		}
 		_ = maps.Close() // it was read only
 	}
-	slices.Sort(found)
 	return found, unknown
 }
 
@@ -82,17 +91,17 @@ func (s *System) RunningFiles() map[string]bool {
 	return found
 }
 
-// runsReplaced reads /proc/PID/maps, and reports whether the process runs code from a file of
-// the system that is no longer there.
-func runsReplaced(maps io.Reader) bool {
+// replacedIn reads /proc/PID/maps, and returns the files of the system from which the process runs code, and that are no
+// longer there.
+func replacedIn(maps io.Reader) (paths []string) {
 	for path, deleted := range codeIn(maps) {
 		for _, dir := range []string{"/usr/", "/lib", "/bin/", "/sbin/", "/opt/"} {
 			if deleted && strings.HasPrefix(path, dir) {
-				return true
+				paths = append(paths, path)
 			}
 		}
 	}
-	return false
+	return paths
 }
 
 // codeIn reads /proc/PID/maps, and yields each file from which the process runs code, and whether that is deleted. The

@@ -2,6 +2,8 @@ package system
 
 import (
 	"context"
+	"crypto/sha256"
+	"fmt"
 	"regexp"
 	"slices"
 	"strconv"
@@ -75,6 +77,25 @@ func (s *System) Invocation(ctx context.Context, unit string) string {
 	}
 	out, _ := systemctl(ctx, "show", "--property=InvocationID", "--value", "--", unit) // it prints nothing after an error
 	return strings.TrimSpace(out)
+}
+
+// Definition returns a hash of the files that define a unit, as they are on disk. It is empty if they cannot be read.
+func (s *System) Definition(ctx context.Context, unit string) string {
+	if !s.HasSystemd() {
+		return ""
+	}
+	out, err := systemctl(ctx, "cat", "--", unit)
+	if err != nil {
+		return ""
+	}
+	return fmt.Sprintf("%x", sha256.Sum256([]byte(out)))
+}
+
+// NeedsReload reports whether systemd has noticed that a unit's files have changed since it read them. It notices
+// only files that are newer than before.
+func (s *System) NeedsReload(ctx context.Context, unit string) bool {
+	out, _ := systemctl(ctx, "show", "--property=NeedDaemonReload", "--value", "--", unit) // it prints nothing after an error
+	return strings.TrimSpace(out) == "yes"
 }
 
 // endsByItself matches the services that look like daemons, and end when their work is done.

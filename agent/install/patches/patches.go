@@ -237,6 +237,9 @@ func (p *Installer) Apply(ctx context.Context, job *install.Job) (install.Restar
 	if _, err := p.files.Apply(ctx, job); err != nil {
 		return install.RestartNone, err
 	}
+	if err := p.noteOutdated(job); err != nil {
+		return install.RestartNone, err
+	}
 	return p.decideReboot(ctx, job)
 }
 

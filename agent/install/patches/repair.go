@@ -145,8 +145,8 @@ func (p *Installer) restartWorkload(ctx context.Context, w workloads.Workload) e
 		argv := []string{p.host.Machine.EngineProgram(w.Engine), "restart", "--", w.Container()}
 		_, err := process.Ask(ctx, process.Question{Argv: argv, Timeout: startTime})
 		return err
-	case w.Enabled:
-		return install.RestartUnit(ctx, w.Name, startTime)
+	case w.Enabled: // the rollback may have restored an earlier unit file, which systemd does not notice
+		return errors.Join(install.ReloadUnits(ctx, startTime), install.RestartUnit(ctx, w.Name, startTime))
 	}
 	return nil
 }

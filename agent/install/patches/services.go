@@ -46,6 +46,8 @@ type running struct {
 	Drained []string `json:"drained,omitempty"`
 	// Checks lists the patch set's health checks that passed before the install.
 	Checks []api.HealthCheck `json:"checks,omitempty"`
+	// Replaced has the replaced code that each checked service already ran before the install.
+	Replaced map[string][]string `json:"replaced,omitempty"`
 
 	stopped []string // the content of fileStopped
 }
@@ -66,6 +68,9 @@ func (p *Installer) recordServices(ctx context.Context, job *install.Job) error 
 		fmt.Fprintf(&job.Out.All, "containers are not checked after this install, because %v\n", now.EngineErr)
 	}
 	before := running{Record: *now.Record()}
+	if job.Old == nil || job.Old.Version != job.New.Version { // else an earlier attempt of this set may have replaced it
+		before.Replaced = p.replacedCode(job)
+	}
 	before.BootID, _ = p.host.BootID() // errors are ignored, because without a boot ID the machine is never rebooted
 	for _, w := range now.All {
 		if !w.Running && w.Engine == "" {
@@ -91,6 +96,48 @@ func (p *Installer) recordServices(ctx context.Context, job *install.Job) error 
 		durable.WriteJSON(p.store.Files(&job.New, fileRunning), before),
 		durable.WriteFile(p.store.Files(&job.New, fileStopped), []byte(strings.Join(stopped, "\n")), 0o600),
 	)
+}
+
+// servicesToKeepFresh returns the checked services of the set that the job installs or rolls back, if it may restart them.
+func servicesToKeepFresh(job *install.Job) []string {
+	set, _ := setAndOldVersions(job)
+	if set == nil || set.Install == nil || !set.Install.RestartChecked {
+		return nil
+	}
+	return api.CheckedServices(set.Install.Checks)
+}
+
+// replacedCode returns the replaced programs and libraries that each of servicesToKeepFresh runs.
+func (p *Installer) replacedCode(job *install.Job) map[string][]string {
+	names := servicesToKeepFresh(job)
+	if len(names) == 0 {
+		return nil
+	}
+	all, _ := p.host.Machine.ReplacedCode() // the next scan reports services that could not be examined
+	found := map[string][]string{}
+	for _, name := range names {
+		found[name] = slices.Concat(all[name], all[name+".service"])
+	}
+	return found
+}
+
+// noteOutdated has the engine restart the checked services whose code the job has replaced, and which their packages have
+// not restarted. The list goes to the journal first, because after a restart nothing shows that a rollback needs another.
+func (p *Installer) noteOutdated(job *install.Job) error {
+	now := p.replacedCode(job)
+	if len(now) == 0 {
+		return nil
+	}
+	before, err := p.readServicesBefore(&job.New)
+	if err != nil {
+		return err
+	}
+	for _, name := range servicesToKeepFresh(job) {
+		if slices.ContainsFunc(now[name], func(path string) bool { return !slices.Contains(before.Replaced[name], path) }) {
+			job.Outdated = append(job.Outdated, name)
+		}
+	}
+	return job.Save(&job.Progress)
 }
 
 // recordStoppedByHooks records which services and containers the administrator's hooks have stopped, so that the install is

@@ -63,7 +63,8 @@ install, verify, commit, rollback), compose (a Compose project, see docs/operati
 self (the agent's own binary) or module (an update module on the machine, see
 docs/operations/modules.md). If a --check does not pass within
 --check-within after the install, the agent rolls back to the previous version.
-A running program stays the old one until its service restarts, which --restart does.
+--check unit:NAME restarts that service, and requires it to stay up for 20 seconds.
+--restart restarts a service that has no such check.
 
 For Windows there are msi and exe (a setup program), see docs/operations/windows.md. For
 devices with two system partitions there are rauc and swupdate, see docs/operations/devices.md.
@@ -106,7 +107,7 @@ func newPublishCommand() *cobra.Command {
 		Long:  publishLong,
 		Example: `  redflag publish ./app-1.4.0.bin --name app --version 1.4.0
   redflag publish ./app-1.5.0.bin --name app --version 1.5.0 --zstd 11 --delta-from 1.3.0 --delta-from 1.4.0
-  redflag publish ./shop --name shop --version 2 --restart shop.service --check unit:shop.service
+  redflag publish ./shop --name shop --version 2 --check unit:shop.service
   redflag publish ./site --name site --version 7 --check http:http://127.0.0.1/healthz
   redflag publish ./agent_2.1_amd64.deb --name agent --version 2.1 --type deb --check unit:agent.service --check-within 2m
   redflag publish ./compose.yaml --name shop --version 12 --type compose --check http:http://127.0.0.1:8080/healthz
