@@ -88,7 +88,7 @@ func printDesiredOf(cmd *cobra.Command, client *api.Client, agent string) error 
 func desiredRow(d api.Desired) []string {
 	installed, since, why := cli.OrDash(ownversion.Text(d.Installed)), "-", "-"
 	if d.Damaged {
-		installed += ", files are missing"
+		installed += ", damaged or left by a failed job"
 	}
 	if d.Differs() || d.Exempt {
 		why = cmp.Or(d.Wait.In(time.Local), d.Reason)
