@@ -25,7 +25,7 @@ func (a *Agent) buildReadOnly(ctx context.Context, cfg poll.Config, machine *pac
 	cfg.Swarms = func() []api.SwarmMember { return nil }
 	cfg.Readiness = func() *api.Readiness {
 		r := poll.Readiness(ctx, a.cfg.DataDir, 0, machine, a.cfg.Windows, nil)
-		r.Degraded = poll.ReadOnly // also in the moment before the other parts start
+		r.Degraded, r.DiskFull = poll.ReadOnly, false // also in the moment before the other parts start
 		return r
 	}
 	poller := poll.New(cfg)

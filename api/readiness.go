@@ -23,6 +23,8 @@ type Readiness struct {
 	Blocked []Blocked `json:"blocked,omitempty"`
 	// Degraded says why the machine cannot do any work; empty if it can.
 	Degraded string `json:"degraded,omitempty"`
+	// DiskFull reports that a full disk is the only reason for Degraded, and that the agent tries a rollback all the same.
+	DiskFull bool `json:"disk_full,omitempty"`
 	// Damage says that stored payloads have gone bad within the last day, and what the agent has done. It
 	// keeps no command from the machine.
 	Damage string `json:"damage,omitempty"`

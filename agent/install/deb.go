@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 
 	"redflag/agent/host/versions"
 	"redflag/agent/packages/dpkg"
 	"redflag/agent/packages/transaction"
 	"redflag/api"
+	"redflag/internal/wire/waits"
 )
 
 // DirTransaction is the directory that holds the state of a running call of the package manager.
@@ -45,10 +47,24 @@ func (d *debInstaller) Stage(ctx context.Context, job *Job) error {
 	if err := d.checkReplaceable(ctx, job, now, next); err != nil {
 		return err
 	}
+	if err := job.CheckRoomForRollback(d.roomToInstall(job), d.database().Dir(), filepath.Join(d.database().Root(), "usr")); err != nil {
+		return err
+	}
 	if err := d.testPackagedAgent(ctx, job, now); err != nil {
 		return err
 	}
 	return d.saveStateBefore(ctx, job, now)
+}
+
+// roomToInstall estimates the bytes that dpkg needs for the package's unpacked files, and for a new copy of its database.
+// It asks for no more than a machine has that is not degraded.
+func (d *debInstaller) roomToInstall(job *Job) int64 {
+	const packing, smallFiles = 4, 1 << 20
+	need := packing*job.New.Length + smallFiles
+	if status, err := os.Stat(filepath.Join(d.database().Dir(), "status")); err == nil {
+		need += status.Size()
+	}
+	return min(need, waits.LeastFree)
 }
 
 // testPackagedAgent tests the new agent in a package that upgrades RedFlag itself. It runs the new agent beside the current one,

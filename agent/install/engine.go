@@ -117,6 +117,9 @@ func (e *Engine) runStage(ctx context.Context, how Installer, job *Job) (done bo
 		if err := e.checkCanRestartUnits(job); err != nil {
 			return false, err
 		}
+		if job.IsRollback {
+			e.useReserve(job)
+		}
 		if err := how.Stage(ctx, job); err != nil {
 			e.discardStaged(steady, how, job)
 			return false, e.withOutput(job, err)
@@ -143,6 +146,9 @@ func (e *Engine) runStage(ctx context.Context, how Installer, job *Job) (done bo
 			return false, err
 		}
 		e.recordUnits(steady, job)
+		if !job.IsRollback {
+			e.keepReserve(job)
+		}
 		return false, e.enterStage(job, StageApplying)
 	case StageApplying:
 		return false, e.apply(steady, how, job)
@@ -175,6 +181,9 @@ func (e *Engine) runStage(ctx context.Context, how Installer, job *Job) (done bo
 		}
 		if err := how.Cleanup(steady, job); err != nil {
 			job.Log.Warn("leftovers of the install not removed", telemetry.KeyError, err)
+		}
+		if job.Old != nil {
+			e.keepReserve(job)
 		}
 		return true, job.outcome(how)
 	case StageReverting:

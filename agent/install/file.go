@@ -55,7 +55,10 @@ func (f *FileInstaller) writeVersion(job *Job, fill func(dir string) error) erro
 		err := f.Store.Intact(&job.New)
 		if err == nil {
 			job.intact = true
-			return f.Store.SaveRecord(job.New)
+			if err := f.Store.SaveRecord(job.New); !durable.IsFull(err) {
+				return err
+			}
+			return nil // the record from the version's install will do
 		}
 		job.Log.Warn("kept version is not as it was signed; it is written again", "version", job.New.Version, "reason", err.Error())
 		write = f.Store.Restore

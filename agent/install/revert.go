@@ -61,6 +61,7 @@ func (e *Engine) revertStage(ctx context.Context, how Installer, job *Job) error
 }
 
 func (e *Engine) revert(ctx context.Context, how Installer, job *Job) error {
+	e.useReserve(job)
 	var err error
 	for range revertTries {
 		err = how.Revert(ctx, job)

@@ -9,6 +9,7 @@ import (
 	"redflag/agent/host/versions"
 	"redflag/agent/install/setup"
 	"redflag/api"
+	"redflag/internal/wire/waits"
 )
 
 // setupInstaller runs .msi packages and setup programs. It asks Windows what is installed, so it skips a
@@ -27,6 +28,9 @@ func (s *setupInstaller) program(job *Job, r *versions.Record) *setup.Program {
 
 func (s *setupInstaller) Stage(ctx context.Context, job *Job) (err error) {
 	if err := s.FileInstaller.Stage(ctx, job); err != nil {
+		return err
+	}
+	if err := job.CheckRoomForRollback(waits.LeastFree, s.Store.Dir); err != nil {
 		return err
 	}
 	job.Found, err = s.program(job, &job.New).State()

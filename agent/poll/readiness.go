@@ -11,9 +11,6 @@ import (
 	"redflag/internal/wire/waits"
 )
 
-// minFree is the free disk space in bytes below which the machine is degraded.
-const minFree = 16 << 20
-
 // ReadOnly is why a machine with a read-only file system is degraded.
 const ReadOnly = "the file system of the agent's data directory is read-only: check the disk, and mount it writable"
 
@@ -38,13 +35,14 @@ func Readiness(ctx context.Context, dir string, seeded int64, m *packages.Machin
 	}
 	if free, total, err := durable.DiskSpace(dir); err == nil {
 		free += seeded
-		if free < minFree {
+		if free < waits.LeastFree {
 			r.Degraded = "the disk is full: " + api.Bytes(free).String() + " free"
+			r.DiskFull = true
 		}
 		r.DiskFree, r.DiskTotal = &free, &total
 	}
 	if durable.ReadOnly(dir) {
-		r.Degraded = ReadOnly
+		r.Degraded, r.DiskFull = ReadOnly, false
 	}
 	return r
 }

@@ -50,7 +50,7 @@ func (g *gate) closed(c *api.Command, plan *api.Plan, payload int64) api.Wait {
 	if payload > 0 && g.storesOnce(c) {
 		payload = (payload + 1) / 2 // the gate asks for room for two copies
 	}
-	calendar, readiness := g.calendar(c.RolloutID, c.Kind, plan), g.seen.Readiness
+	calendar, readiness := g.calendar(c.RolloutID, c.Kind, plan), waits.ReadinessFor(c.Kind, g.seen.Readiness)
 	why := calendar.Closed(g.seen.LastPoll)
 	ownWindowClosed := g.announces() && readiness != nil && readiness.WindowOpen != nil && !*readiness.WindowOpen
 	if why.Code != "" {
@@ -60,10 +60,10 @@ func (g *gate) closed(c *api.Command, plan *api.Plan, payload int64) api.Wait {
 	}
 	switch {
 	case plan.FetchAhead && c.Kind.ChangesMachine() && !g.decidesAlone(c.RolloutID):
-		return g.closedForDownload(plan, payload)
+		return closedForDownload(plan, readiness, payload)
 	case (waits.IsCalendar(why.Code) || why.Code == "" && ownWindowClosed) && g.mayDownloadEarly(c, plan):
 		g.early = append(g.early, c.ID)
-		return g.closedForDownload(plan, payload)
+		return closedForDownload(plan, readiness, payload)
 	case why.Code != "":
 		return why
 	}
@@ -72,8 +72,8 @@ func (g *gate) closed(c *api.Command, plan *api.Plan, payload int64) api.Wait {
 }
 
 // closedForDownload returns why a machine cannot download a command, for an agent that checks all else before its change.
-func (g *gate) closedForDownload(plan *api.Plan, payload int64) api.Wait {
-	return waits.AtGates(api.Gates{DiskFree: plan.Gates.DiskFree}, unblocked(g.seen.Readiness, func(api.Blocked) bool { return true }), payload)
+func closedForDownload(plan *api.Plan, readiness *api.Readiness, payload int64) api.Wait {
+	return waits.AtGates(api.Gates{DiskFree: plan.Gates.DiskFree}, unblocked(readiness, func(api.Blocked) bool { return true }), payload)
 }
 
 // storesOnce reports whether the machine installs the payload of a command without making a copy of it.

@@ -16,6 +16,7 @@ import (
 	"redflag/api"
 	"redflag/internal/base/telemetry"
 	"redflag/internal/base/text"
+	"redflag/internal/wire/waits"
 )
 
 const (
@@ -116,6 +117,11 @@ func readSet(file string) (*api.PatchSet, error) {
 func (p *Installer) Stage(ctx context.Context, job *install.Job) error {
 	if err := p.Cleanup(ctx, job); err != nil { // remove the leftovers of an install that never finished
 		return err
+	}
+	if job.Victims == nil { // a repair is tried in any case, because services are down
+		if err := job.CheckRoomForRollback(waits.LeastFree, p.host.Machine.Path("var/lib"), p.host.Machine.Path("usr")); err != nil {
+			return err
+		}
 	}
 	if err := p.files.Stage(ctx, job); err != nil {
 		return err
