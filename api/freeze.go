@@ -44,7 +44,7 @@ func parseFreezes(value string) (all []freeze, err error) {
 		f, ok := parseFreeze(part)
 		if !ok {
 			return nil, Errorf(CodeInvalid, "freeze %.100q is not understood", part).
-				WithHint("write the first and the last day, and a zone unless it is UTC: 2026-12-15..2027-01-06 Europe/Berlin; a semicolon separates freezes")
+				WithHint("write the first and the last day, and a zone if needed: 2026-12-15..2027-01-06 Europe/Berlin; a semicolon separates freezes")
 		}
 		all = append(all, f)
 	}

@@ -48,15 +48,22 @@ func (h hours) String() string { return fmt.Sprintf("%s down=%s up=%s", h.window
 // spacedRate matches a rate with a space before its unit, as in "down=1 MB/s".
 var spacedRate = regexp.MustCompile(`(?i)(=[\d.,]+) +([kmg]i?b)`)
 
-func parseHours(part string) (h hours, err error) {
-	var window []string
-	capped := false
+// splitHours separates the words of a window from those of the form KEY=RATE.
+func splitHours(part string) (window, rates []string) {
 	for f := range strings.FieldsSeq(spacedRate.ReplaceAllString(part, "$1$2")) {
-		key, value, named := strings.Cut(f, "=")
-		if !named {
+		if strings.Contains(f, "=") {
+			rates = append(rates, f)
+		} else {
 			window = append(window, f)
-			continue
 		}
+	}
+	return window, rates
+}
+
+func parseHours(part string) (h hours, err error) {
+	window, rates := splitHours(part)
+	for _, f := range rates {
+		key, value, _ := strings.Cut(f, "=")
 		rate, err := ParseRate(value)
 		if err != nil {
 			return h, err
@@ -69,9 +76,8 @@ func parseHours(part string) (h hours, err error) {
 		default:
 			return h, fmt.Errorf("%.100q is not understood: use down=RATE or up=RATE", f)
 		}
-		capped = true
 	}
-	if !capped {
+	if len(rates) == 0 {
 		return h, fmt.Errorf("%.100q names no rate: add down=RATE or up=RATE", part)
 	}
 	h.window, err = ParseWindow(strings.Join(window, " "))

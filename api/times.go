@@ -109,7 +109,11 @@ func isoDate(text string) (string, error) {
 // "1 March 2026", "1.3.2026", "now", "08:00" (today), "yesterday 22:00", "in 3 days", or a duration
 // before now, such as "3d", "-3d" or "2h ago". A time without a zone is in UTC, as in a Window. The result is in UTC, and errors have
 // CodeInvalid.
-func ParseTime(s string, now time.Time) (time.Time, error) {
+func ParseTime(s string, now time.Time) (time.Time, error) { return ParseTimeIn(s, now, time.UTC) }
+
+// ParseTimeIn is ParseTime for a person whose clock and calendar are those of a zone. It refuses a time of day that
+// a change of the clocks repeats.
+func ParseTimeIn(s string, now time.Time, zone *time.Location) (time.Time, error) {
 	text, now := strings.TrimSpace(s), now.UTC()
 	if strings.EqualFold(text, "now") {
 		return now, nil
@@ -122,21 +126,54 @@ func ParseTime(s string, now time.Time) (time.Time, error) {
 			return now.Add(d), nil
 		}
 	}
-	if m := recentTime.FindStringSubmatch(text); m != nil && text != "" {
-		now = now.Add(map[string]time.Duration{"yesterday": -day, "tomorrow": day}[strings.ToLower(m[1])])
-		text = strings.TrimSpace(now.Format(time.DateOnly) + " " + m[2])
+	if rest, ok := strings.CutSuffix(text, " UTC"); ok {
+		text, zone = rest, time.UTC
 	}
-	text, err := isoDate(strings.TrimSuffix(text, " UTC"))
+	if m := recentTime.FindStringSubmatch(text); m != nil && text != "" {
+		year, month, today := now.In(zone).Date()
+		today += map[string]int{"yesterday": -1, "tomorrow": 1}[strings.ToLower(m[1])]
+		text = strings.TrimSpace(time.Date(year, month, today, 0, 0, 0, 0, time.UTC).Format(time.DateOnly) + " " + m[2])
+	}
+	text, err := isoDate(text)
 	if err != nil {
 		return time.Time{}, Errorf(CodeInvalid, "%v", err)
 	}
 	text = strings.Replace(text, " ", "T", 1)
 	text = strings.NewReplacer(" +", "+", " -", "-").Replace(text)
 	for _, layout := range timeLayouts {
-		if t, err := time.Parse(layout, text); err == nil {
+		t, err := time.Parse(layout, text)
+		if err != nil {
+			continue
+		}
+		if strings.Contains(layout, "Z07") {
 			return t.UTC(), nil
 		}
+		first, last := whenClockShows(t, zone)
+		if !first.Equal(last) && strings.Contains(layout, "15:04") {
+			return time.Time{}, Errorf(CodeInvalid, "%v", ambiguous("time", s, first.Format(time.RFC3339), last.Format(time.RFC3339)))
+		}
+		return first.UTC(), nil
 	}
 	return time.Time{}, Errorf(CodeInvalid, "%.40q is neither a time nor a duration", s).
-		WithHint(`write 12h, 3d, yesterday, 2026-03-01 or "2026-03-01 12:00"; a zone other than UTC is an offset, as in "2026-03-01 12:00 +01:00"`)
+		WithHint(`write 12h, 3d, yesterday, 2026-03-01 or "2026-03-01 12:00"; a zone is UTC or an offset, as in "2026-03-01 12:00 +01:00"`)
+}
+
+// whenClockShows returns when the clocks of a zone first and last show what wall shows in UTC. A time that they skip
+// counts as if they had not changed yet. time.Date promises neither, and can put a skipped midnight into the day before.
+func whenClockShows(wall time.Time, zone *time.Location) (first, last time.Time) {
+	byOffsetAt := func(near time.Time) (t time.Time, shown bool) {
+		_, assumed := near.In(zone).Zone()
+		t = wall.Add(-time.Duration(assumed) * time.Second).In(zone)
+		_, actual := t.Zone()
+		return t, actual == assumed
+	}
+	first, shownBefore := byOffsetAt(wall.Add(-day))
+	last, shownAfter := byOffsetAt(wall.Add(day))
+	switch {
+	case !shownAfter:
+		return first, first
+	case !shownBefore:
+		return last, last
+	}
+	return first, last
 }

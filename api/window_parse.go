@@ -29,7 +29,7 @@ var (
 // ParseWindow parses "mon-fri 22:00-04:00 Europe/Berlin", "saturday 2am-5am local", "second tuesday 02:00-05:00",
 // "3 days after second tuesday 02:00-05:00", "2027-01-09 02:00-05:00" or "22:00-06:00". The default is every day, in UTC.
 func ParseWindow(s string) (Window, error) {
-	m := windowForm.FindStringSubmatch(rangeMark.ReplaceAllString(strings.Join(strings.Fields(s), " "), "-"))
+	m := splitWindow(s)
 	if m == nil {
 		return Window{}, badWindow(s)
 	}
@@ -51,6 +51,11 @@ func ParseWindow(s string) (Window, error) {
 		w.To = 24 * 60
 	}
 	return w, w.Validate()
+}
+
+// splitWindow returns what windowForm captures, or nil.
+func splitWindow(s string) []string {
+	return windowForm.FindStringSubmatch(rangeMark.ReplaceAllString(strings.Join(strings.Fields(s), " "), "-"))
 }
 
 func hasHalfDay(clock string) bool { return strings.ContainsAny(clock, "aApP") }

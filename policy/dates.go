@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"strings"
 	"time"
 
 	"redflag/api"
@@ -15,15 +16,33 @@ type occasion struct {
 // searchDays is how far from today dates are looked for. Only a window on a single date can be further away.
 const searchDays = 400
 
-// ParseWhen reads the dates of a policy: a window, or only its days.
-func ParseWhen(text string) (api.Window, error) {
-	w, err := api.ParseWindow(text)
-	if err != nil && text != "" {
-		if days, errDays := api.ParseWindow(text + " 00:00-24:00"); errDays == nil {
-			return days, nil
+// ParseWhen reads the dates of a policy: a window, or only its days and its zone.
+func ParseWhen(text string) (api.Window, error) { return api.ParseWindow(asWindow(text)) }
+
+// WhenWithZone adds a zone to the dates of a policy, if they name none.
+func WhenWithZone(text, zone string) string {
+	if window := asWindow(text); api.WindowsWithZone(window, zone) == window {
+		return text
+	}
+	return text + " " + zone
+}
+
+// asWindow gives the whole day to a text that has days and no hours. It returns any other text unchanged.
+func asWindow(text string) string {
+	const wholeDay = " 00:00-24:00"
+	forms := []string{text}
+	if strings.TrimSpace(text) != "" {
+		forms = append(forms, text+wholeDay)
+	}
+	if last := strings.LastIndex(text, " "); last > 0 {
+		forms = append(forms, text[:last]+wholeDay+text[last:])
+	}
+	for _, form := range forms {
+		if _, err := api.ParseWindow(form); err == nil {
+			return form
 		}
 	}
-	return w, err
+	return text
 }
 
 // occasionOn returns the opening of a valid window on the day that is so many days after that of now.

@@ -3,6 +3,7 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -32,7 +33,12 @@ func TestCommandsHaveNoParsersOfTheirOwn(t *testing.T) {
 		source, err := os.ReadFile(file)
 		require.NoError(t, err)
 		if !strings.HasSuffix(file, "_test.go") && strings.Contains(string(source), "time.Parse") {
-			t.Errorf("%s: use api.ParseDuration or api.ParseTime", file)
+			t.Errorf("%s: use api.ParseDuration or cli.ParseTime", file)
+		}
+		// cli/zone.go adds this computer's zone, and the months of reports are those of UTC.
+		mayReadUTC := slices.Contains([]string{"internal/cli/zone.go", "internal/patches/dates.go"}, filepath.ToSlash(file))
+		if !mayReadUTC && !strings.HasSuffix(file, "_test.go") && strings.Contains(string(source), "api.ParseTime(") {
+			t.Errorf("%s: use cli.ParseTime, which knows this computer's zone", file)
 		}
 	}
 }

@@ -125,7 +125,7 @@ func (b *browser) reboots(till *harness.PrivateRoot) {
 
 func (b *browser) pausesPolicy(m *harness.Mesh) {
 	timer := m.DelegatePatchSets("timer", "*-monthly")
-	require.NoError(b.t, os.WriteFile(m.Path("monthly.yaml"), []byte("when: second tuesday 06:00-09:00\nsecurity: true\nscan: false\n"), 0o600))
+	require.NoError(b.t, os.WriteFile(m.Path("monthly.yaml"), []byte("when: second tuesday 06:00-09:00 UTC\nsecurity: true\nscan: false\n"), 0o600))
 	_, _, _ = m.Try("patches", "run", "--file", m.Path("monthly.yaml"), "--keys", timer) // it reports, although the rollback has blocked the only update
 	b.task("Pause a policy", "Pause…")
 	b.fill("Reason", "stocktaking")

@@ -30,7 +30,7 @@ func (m *Mesh) Try(args ...string) (stdout, stderr string, err error) {
 	cmd := CommandOn(ctx, m.Operator, m.Bin, args...)
 	cmd.Env = append(os.Environ(),
 		"REDFLAG_CREDENTIAL="+m.Path("n1", "operator.json"), "REDFLAG_KEYS="+m.Path("keys"), "REDFLAG_PLAIN_KEYS=true",
-		"XDG_CACHE_HOME="+m.Path("cache"),
+		"XDG_CACHE_HOME="+m.Path("cache"), "TZ=UTC",
 		"GOGC=400") // otherwise a short command spends a third of its time in its first GC
 	cmd.Env = append(cmd.Env, m.Env...)
 	var out, errOut bytes.Buffer

@@ -64,7 +64,7 @@ func TestSecondRunOfADateSeesAReplacedVersion(t *testing.T) {
 	keys := r.DelegatePatchSets("twice", "*-twice")
 	run := func(more string) (scans int) {
 		file := filepath.Join(keys, "twice.yaml")
-		require.NoError(t, os.WriteFile(file, []byte("when: daily\nto: agent:"+r.Agent+"\n"+more), 0o600))
+		require.NoError(t, os.WriteFile(file, []byte("when: daily UTC\nto: agent:"+r.Agent+"\n"+more), 0o600))
 		r.Run("patches", "run", "-f", file, "--keys", keys)
 		return len(regexp.MustCompile(`(?m)^scan-\S+-twice `).FindAllString(r.Run("rollout", "list"), -1))
 	}

@@ -37,7 +37,7 @@ func TestFixBetweenPatchDays(t *testing.T) {
 	m.Run("settings", "set", "--agent", "till", "maintenance.windows="+time.Now().AddDate(0, 0, 3).Weekday().String()+" 02:00-05:00 UTC")
 	s.Release("2.0", harness.Deb{Name: "tool"})
 	m.Run("patches", "scan", "--urgent")
-	const rules = "when: daily 02:00-05:00\nscan: false\ndownload-early: true\nwave: label:ring=canary\nreboot: never\ncheck-within: 47s\nrehearse-within: 0s\ncheck: tcp:"
+	const rules = "when: daily 02:00-05:00 UTC\nscan: false\ndownload-early: true\nwave: label:ring=canary\nreboot: never\ncheck-within: 47s\nrehearse-within: 0s\ncheck: tcp:"
 	require.NoError(t, os.WriteFile(m.Path("monthly.yaml"), []byte(rules+s.Host), 0o600))
 	m.Run("patches", "run", "-f", m.Path("monthly.yaml"), "--keys", m.DelegatePatchSets("timer", "*-monthly"))
 	m.Eventually("the canary has the monthly set", func() bool { return version(canary, "tool") == "2.0" })
@@ -156,7 +156,7 @@ func TestFixWaitsForTheCanariesOfAnotherPolicy(t *testing.T) {
 	}
 	fix := []string{"patches", "fix", "libtls", "--yes"}
 	for name, machines := range map[string]string{"canaries": "to: agent:canary", "tills": "to: agent:till\nfrom: agent:canary"} {
-		require.NoError(t, os.WriteFile(m.Path(name+".yaml"), []byte("when: daily 02:00-05:00\nreboot: never\nrehearse-within: 0s\n"+machines), 0o600))
+		require.NoError(t, os.WriteFile(m.Path(name+".yaml"), []byte("when: daily 02:00-05:00 UTC\nreboot: never\nrehearse-within: 0s\n"+machines), 0o600))
 		fix = append(fix, "--file", m.Path(name+".yaml"))
 	}
 	s.Release("2.0", harness.Deb{Name: "libtls"})

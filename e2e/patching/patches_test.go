@@ -133,7 +133,7 @@ func TestPolicyDownloadsBeforeTheWindow(t *testing.T) {
 	m.Run("settings", "set", "agent.mirror_quota=1MiB", "maintenance.windows="+time.Now().AddDate(0, 0, 3).Weekday().String()+" 02:00-05:00 UTC")
 	r.Must("apt-get -q update")
 	r.Scan()
-	const rules = "when: daily\nscan: false\nreboot: never\nrehearse-within: 0s\ndownload-early: true\n"
+	const rules = "when: daily UTC\nscan: false\nreboot: never\nrehearse-within: 0s\ndownload-early: true\n"
 	require.NoError(t, os.WriteFile(m.Path("early.yaml"), []byte(rules), 0o600))
 	m.Run("patches", "run", "-f", m.Path("early.yaml"), "--keys", m.DelegatePatchSets("timer", "*-early"))
 	id := regexp.MustCompile(`\S+-early`).FindString(m.Run("rollout", "list"))

@@ -34,7 +34,7 @@ func TestPatchDayRunsItself(t *testing.T) {
 	r.Write("/etc/systemd/system/"+packaging.PatchesTimer+".d/soon.conf", "[Timer]\nOnActiveSec=1s\nAccuracySec=1s\n", 0o644)
 	require.NoError(t, os.CopyFS(r.Path("var/lib/redflag-patches"), os.DirFS(r.DelegatePatchSets("timer", "*-nightly"))))
 	r.Run("operator", "create", "timer", "--role", "operator", "--out", r.Path("var/lib/redflag-patches/operator.json"))
-	r.Write("/etc/redflag/policies/nightly.yaml", "when: daily 02:00-05:00\nsecurity: true\nto: agent:"+r.Agent+"\n", 0o644)
+	r.Write("/etc/redflag/policies/nightly.yaml", "when: daily 02:00-05:00 UTC\nsecurity: true\nto: agent:"+r.Agent+"\n", 0o644)
 	r.Must("chmod 755 /etc/redflag; systemctl daemon-reload && systemctl enable " + packaging.PatchesTimer)
 
 	s.Release("2.0", harness.Deb{Name: "web"})
@@ -62,7 +62,7 @@ func TestDryRunNamesWhatThePolicysKeyKeepsBack(t *testing.T) {
 	r.Must("dnf -qy makecache")
 	r.Scan()
 	policy := filepath.Join(t.TempDir(), "unchecked.yaml")
-	require.NoError(t, os.WriteFile(policy, []byte("when: daily 00:00-24:00\nsecurity: false\nto: agent:"+r.Agent+"\n"), 0o644))
+	require.NoError(t, os.WriteFile(policy, []byte("when: daily 00:00-24:00 UTC\nsecurity: false\nto: agent:"+r.Agent+"\n"), 0o644))
 	_, warnings, err := r.Try("patches", "run", "-f", policy, "--dry-run")
 	require.NoError(t, err, warnings)
 	require.Regexp(t, "the policy's key keeps these updates back on "+r.Agent+" .*: shop .*2.0", warnings)

@@ -27,7 +27,7 @@ func TestFourteenPatchDays(t *testing.T) {
 	credential := filepath.Join(timer, "operator.json")
 	f.Run("operator", "create", "timer", "--role", "operator", "--ttl", "1y", "--out", credential)
 	f.Run("operator", "create", "notify", "--role", "viewer", "--ttl", "1y", "--out", f.Path("notify.json"))
-	policy := "when: second tuesday 06:00-09:00\nsecurity: true\nwave: label:ring=canary\nsoak: 1s\nkeyring: " + f.source.Key + "\n"
+	policy := "when: second tuesday 06:00-09:00 UTC\nsecurity: true\nwave: label:ring=canary\nsoak: 1s\nkeyring: " + f.source.Key + "\n"
 	require.NoError(t, os.WriteFile(f.Path("monthly.yaml"), []byte(policy), 0o600))
 	asksForRenewal := func() bool {
 		return strings.Contains(f.Run("events", "--json", "--credential", f.Path("notify.json")), "with the signing keys: redflag keys renew")

@@ -60,7 +60,7 @@ func TestCommandsOnAScannedFleet(t *testing.T) {
 }
 
 // patchPolicy leaves out the steps in which a run only waits for machines. Its rollout stays with the canaries.
-const patchPolicy = `when: daily 00:00-24:00
+const patchPolicy = `when: daily 00:00-24:00 UTC
 security: true
 scan: false
 rehearse-within: 0s

@@ -52,7 +52,7 @@ func TestRestoreKeepsAWithdrawal(t *testing.T) {
 	m.Retry("it gets what was signed since", "keys", "renew", "targets")
 	require.Contains(t, fails(m, "artifacts", "show", "app", "1"), "is not published")
 
-	require.NoError(t, os.WriteFile(m.Path("daily.yaml"), []byte("when: daily"), 0o600))
+	require.NoError(t, os.WriteFile(m.Path("daily.yaml"), []byte("when: daily UTC"), 0o600))
 	out, errOut, err := m.Try("patches", "run", "-f", m.Path("daily.yaml"))
 	require.Error(t, err)
 	require.Contains(t, out, `renewed the signature of the patch sets (signed as "patches")`)

@@ -94,3 +94,25 @@ func TestTimerMovesWithItsPolicies(t *testing.T) {
 		require.Regexp(t, `(?s)Timer: timer-2 on .*verified.*first friday`, r.person("policies", "show", "monthly", "--keys", r.Publisher.Dir))
 	})
 }
+
+// TestNewPolicyMustNameItsZone has a file without a zone, before and after its policy is in force.
+func TestNewPolicyMustNameItsZone(t *testing.T) {
+	withTimer(t, func(r *timer) {
+		t := r.T
+		write := func(text string) {
+			require.NoError(t, os.WriteFile(filepath.Join(r.dir, "daily.yaml"), []byte(text+"\nscan: false"), 0o600))
+		}
+		for _, text := range []string{"when: daily 06:00-07:00", "when: daily 06:00-07:00 UTC\nwindow: 02:00-05:00"} {
+			write(text)
+			for _, flags := range [][]string{{"--dry-run"}, nil, nil} { // the report of a refusal does not put it in force
+				output, ok := r.fire(flags...)
+				require.False(t, ok, output)
+				require.Contains(t, output, "a new policy must name its time zone")
+			}
+		}
+		r.policy("daily", "when: daily Asia/Tokyo")
+		r.says("00:00 JST")
+		write("when: daily 06:00-07:00")
+		r.says("06:00 UTC")
+	})
+}

@@ -20,6 +20,9 @@ func TestMain(m *testing.M) {
 	if flag.Parse(); flag.NArg() > 0 {
 		panic("an agent has started this test as its helper process, so the simulated machine lacks something")
 	}
+	if err := os.Setenv("TZ", "UTC"); err != nil { // the scenarios type times without a zone
+		panic(err)
+	}
 	simtest.Quickly()
 	os.Exit(m.Run())
 }

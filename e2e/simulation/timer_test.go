@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -48,9 +49,13 @@ func (r *timer) person(args ...string) string {
 // policy writes a policy. A simulated machine cannot rehearse.
 func (r *timer) policy(name, text string) {
 	r.T.Helper()
+	text = withoutZone.ReplaceAllString(text, "$0 UTC")
 	text += "\nrehearse-within: 0s\nkeyring: " + r.source.Keyring + "\n"
 	require.NoError(r.T, os.WriteFile(filepath.Join(r.dir, name+".yaml"), []byte(text), 0o600))
 }
+
+// withoutZone matches the lines of a policy that have times and no zone. The simulated clock shows UTC.
+var withoutZone = regexp.MustCompile(`(?m)^(when|window|fetch-window): .*(\d|day|daily)$`)
 
 func (r *timer) args(more ...string) []string {
 	return append([]string{"patches", "run", "-f", r.dir, "--keys", r.dir, "--credential", filepath.Join(r.dir, "operator.json")}, more...)

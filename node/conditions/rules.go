@@ -14,6 +14,9 @@ import (
 // maxNamed is the number of packages in a cause.
 const maxNamed = 3
 
+// minute is the layout of a time in a cause. The end of an exception needs it too, because that is midnight in its author's zone.
+const minute = "2006-01-02 15:04 MST"
+
 // verdict is a condition, and what the views must know about it.
 type verdict struct {
 	api.Condition
@@ -61,7 +64,7 @@ func decide(f *facts) verdict {
 			return v
 		}
 	}
-	return newVerdict(api.ConditionUpToDate, f.KnownSince, "its scan of "+f.Scanned.Format("2006-01-02 15:04 MST")+" shows that it has its security updates, and runs them", "")
+	return newVerdict(api.ConditionUpToDate, f.KnownSince, "its scan of "+f.Scanned.Format(minute)+" shows that it has its security updates, and runs them", "")
 }
 
 func damagedByChange(f *facts) verdict {
@@ -194,7 +197,7 @@ func accepted(f *facts) verdict {
 	if len(f.Accepted) == 0 {
 		return verdict{}
 	}
-	return newVerdict(api.ConditionScheduled, f.Since, missingWords(f.Accepted)+"; an operator has accepted that until "+f.AcceptedUntil.Format(time.DateOnly), "")
+	return newVerdict(api.ConditionScheduled, f.Since, missingWords(f.Accepted)+"; an operator has accepted that until "+f.AcceptedUntil.UTC().Format(minute), "")
 }
 
 func excluded(f *facts) verdict {
@@ -208,7 +211,7 @@ func excluded(f *facts) verdict {
 func exclusionWords(f *facts) string {
 	words := missingWords(f.Excluded) + "; an operator has excluded that"
 	if len(f.Excluded) == 1 && !f.Exclusion.Until.IsZero() {
-		words += " until " + f.Exclusion.Until.Format(time.DateOnly)
+		words += " until " + f.Exclusion.Until.UTC().Format(minute)
 	}
 	return words + " (see redflag patches exclude)"
 }

@@ -27,11 +27,51 @@ func (s *System) Zone() string {
 		names = slices.Insert(names, 0, strings.TrimPrefix(os.Getenv("TZ"), ":"))
 	}
 	for _, name := range names {
-		if _, err := time.LoadLocation(name); name != "" && name != "Local" && err == nil {
+		if isZone(name) {
 			return name
 		}
 	}
 	return localZone()
+}
+
+func isZone(name string) bool {
+	_, err := time.LoadLocation(name)
+	return name != "" && name != "Local" && err == nil
+}
+
+// UserZone returns the time zone of the person who runs this process. Unlike Zone it never settles for a near miss:
+// the result is "" if TZ has rules that Go cannot read, or if no known zone has this computer's clock for the next year.
+func UserZone() string {
+	tz, isSet := os.LookupEnv("TZ")
+	tz = plainUTC(strings.TrimPrefix(tz, ":"))
+	switch {
+	case !isSet || strings.HasPrefix(tz, "/"):
+		return nameOfClock(time.Local, new(System).Zone(), time.Now())
+	case tz == "":
+		return "UTC"
+	case isZone(tz):
+		return tz
+	}
+	return ""
+}
+
+// nameOfClock returns a zone that has the offsets of another for the next year, or "". It prefers the name that the
+// system claims, which is wrong in a container that has its host's /etc/localtime mounted.
+func nameOfClock(local *time.Location, claimed string, now time.Time) string {
+	for _, name := range []string{plainUTC(claimed), plainUTC(zoneLike(local, now))} {
+		if name != "" && daysAlike(local, name, now) > daysCompared {
+			return name
+		}
+	}
+	return ""
+}
+
+// plainUTC replaces the other names of UTC.
+func plainUTC(name string) string {
+	if slices.Contains([]string{"Etc/UTC", "Etc/GMT+0", "UTC0"}, name) {
+		return "UTC"
+	}
+	return name
 }
 
 var localZone = sync.OnceValue(func() string { return zoneLike(time.Local, time.Now()) })
@@ -41,16 +81,22 @@ func zoneLike(local *time.Location, now time.Time) (best string) {
 	_, offset := now.In(local).Zone()
 	most := 0
 	for _, name := range append([]string{fmt.Sprintf("Etc/GMT%+d", -offset/3600)}, unusualZones...) { // these names have the opposite sign
-		zone, err := time.LoadLocation(name)
-		days := 0
-		for err == nil && days <= 366 && sameOffset(now.AddDate(0, 0, days), local, zone) {
-			days++
-		}
-		if days > most {
+		if days := daysAlike(local, name, now); days > most {
 			best, most = name, days
 		}
 	}
 	return best
+}
+
+const daysCompared = 366
+
+// daysAlike counts the days from now on, up to one more than daysCompared, on which a named zone has the offset of local.
+func daysAlike(local *time.Location, name string, now time.Time) (days int) {
+	zone, err := time.LoadLocation(name)
+	for err == nil && days <= daysCompared && sameOffset(now.AddDate(0, 0, days), local, zone) {
+		days++
+	}
+	return days
 }
 
 func sameOffset(t time.Time, a, b *time.Location) bool {

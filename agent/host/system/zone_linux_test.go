@@ -24,3 +24,21 @@ func TestZoneWithoutAName(t *testing.T) {
 		require.Equal(t, want, zoneLike(zone, time.Date(2027, 1, 4, 0, 0, 0, 0, time.UTC)))
 	}
 }
+
+func TestUserZoneIsRightOrUnknown(t *testing.T) {
+	for tz, want := range map[string]string{
+		"Europe/Rome": "Europe/Rome", ":Asia/Tokyo": "Asia/Tokyo", "": "UTC", "Etc/UTC": "UTC", "UTC0": "UTC",
+		"CET-1CEST,M3.5.0,M10.5.0/3": "", "Europe/Berln": "",
+	} {
+		t.Setenv("TZ", tz)
+		require.Equal(t, want, UserZone(), tz)
+	}
+	rome, err := time.LoadLocation("Europe/Rome")
+	require.NoError(t, err)
+	now := time.Date(2027, 1, 4, 0, 0, 0, 0, time.UTC)
+	for claimed, want := range map[string]string{"Europe/Rome": "Europe/Rome", "": "Europe/Berlin", "Etc/UTC": "Europe/Berlin", "Africa/Lagos": "Europe/Berlin"} {
+		require.Equal(t, want, nameOfClock(rome, claimed, now), claimed)
+	}
+	require.Equal(t, "UTC", nameOfClock(time.UTC, "", now))
+	require.Empty(t, nameOfClock(time.FixedZone("", 20*60), "", now))
+}

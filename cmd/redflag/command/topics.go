@@ -30,7 +30,9 @@ const valuesHelp = `Flags and settings take the same forms everywhere.
   name      a to z, A to Z, digits and . _ + -, also in labels: site=Main-Street-12
 
 --to selects the machines on which a command acts, and --select those that it lists.
-Times and windows without a zone are in UTC. Listings print UTC or name their zone.
+A time, window, freeze or schedule without a zone is in this computer's time zone, or in that
+of the variable TZ, and is stored with it. In a window or freeze, local is each machine's own zone.
+Listings print UTC or name their zone.
 An ambiguous value, such as 8M or 1,500MB, is refused, and the error names both meanings.
 A point is a decimal point: 1.500MB is 1.5MB, and gets a warning.`
 

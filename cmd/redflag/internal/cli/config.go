@@ -37,10 +37,12 @@ func ApplyConfig(cmd *cobra.Command) error {
 		switch env, inEnv := os.LookupEnv(envName(f.Name)); {
 		case f.Changed || f.Name == "help":
 		case inEnv:
+			markConfigured(cmd, f)
 			if err := setFlag(cmd, f, env); err != nil {
 				errs = append(errs, fmt.Errorf("%s: %w", envName(f.Name), err))
 			}
 		case inFile:
+			markConfigured(cmd, f)
 			if err := setFromFile(cmd, f, &entry); err != nil {
 				errs = append(errs, fmt.Errorf("%s:%d: %s: %w", path, entry.Line, f.Name, err))
 			}
@@ -53,6 +55,18 @@ func ApplyConfig(cmd *cobra.Command) error {
 		return usageError{err}
 	}
 	return nil
+}
+
+// configured is the annotation of the flags that ApplyConfig has set.
+const configured = "configured"
+
+func markConfigured(cmd *cobra.Command, f *pflag.Flag) {
+	_ = cmd.Flags().SetAnnotation(f.Name, configured, []string{"true"}) // the flag exists
+}
+
+// OnCommandLine reports whether the value of a flag comes from the command line, and not from the environment or a file.
+func OnCommandLine(cmd *cobra.Command, name string) bool {
+	return cmd.Flags().Changed(name) && cmd.Flags().Lookup(name).Annotations[configured] == nil
 }
 
 // Configured returns the text of one flag from the environment or else from the --config file at path, or "".

@@ -82,7 +82,7 @@ func Percent(part, all int64) string {
 }
 
 // SettingText renders the stored value of a setting as people write it, without rounding: "90d" for
-// "2160h", and "2GB" for "2000000000B".
+// "2160h", and "2GB" for "2000000000B". A window without a zone gets UTC, because typed again it would mean other hours.
 func SettingText(key api.SettingKey, value string) string {
 	if key == api.SettingSiteMonthlyLimit && value == "0B" {
 		return "unlimited"
@@ -101,18 +101,19 @@ func SettingText(key api.SettingKey, value string) string {
 		}
 		return fmt.Sprintf("%d%s", n, units[0])
 	}
-	return value
+	return spec.WithZone(value, "UTC")
 }
 
 // exempt is the word for api.FreezeExempt.
 const exempt = "exempt"
 
 // SettingValue converts what was typed for a setting to the value that the cluster stores.
-func SettingValue(spec api.SettingSpec, typed string) string {
+func SettingValue(spec api.SettingSpec, typed string) (string, error) {
 	if spec.Key == api.SettingFreeze && strings.EqualFold(strings.TrimSpace(typed), exempt) {
-		return api.FreezeExempt
+		return api.FreezeExempt, nil
 	}
-	return spec.Portable(typed)
+	value, err := withOwnZone(typed, spec.WithZone)
+	return spec.Portable(value), err
 }
 
 // StateText renders the state of a command for people. JSON and CSV keep the word "leased".

@@ -18,9 +18,13 @@ func TestFormats(t *testing.T) {
 func TestExemptionIsStoredInTheFormOfReleasedVersions(t *testing.T) {
 	freeze, _ := api.Spec(api.SettingFreeze)
 	for _, typed := range []string{"exempt", " Exempt", ";"} {
-		require.Equal(t, ";", SettingValue(freeze, typed))
+		value, err := SettingValue(freeze, typed)
+		require.NoError(t, err)
+		require.Equal(t, ";", value)
 	}
 	require.Equal(t, "exempt", SettingText(freeze.Key, ";"))
 	windows, _ := api.Spec(api.SettingWindows)
-	require.Equal(t, "exempt", SettingValue(windows, "exempt"), "windows do not add up")
+	value, err := SettingValue(windows, "exempt")
+	require.NoError(t, err)
+	require.Equal(t, "exempt", value, "windows do not add up")
 }

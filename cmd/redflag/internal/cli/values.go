@@ -3,8 +3,6 @@ package cli
 import (
 	"fmt"
 	"os"
-	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -53,7 +51,7 @@ func EachFlag(c *cobra.Command, visit func(*pflag.Flag)) {
 	}
 }
 
-// ReadValues wraps every duration, time, switch and number flag below c in a typedFlag.
+// ReadValues wraps every duration, switch and number flag below c in a typedFlag.
 func ReadValues(c *cobra.Command) {
 	EachFlag(c, func(f *pflag.Flag) {
 		switch kind := f.Value.Type(); {
@@ -69,11 +67,6 @@ func ReadValues(c *cobra.Command) {
 			f.DefValue = "" // or the help of an empty map would end in "(default [])"
 		case kind == "bool":
 			f.Value = boolFlag{typedFlag[bool]{f.Value, api.ParseBool}}
-		case kind == "string" && slices.Contains([]string{"since", "until", "from", "to"}, f.Name):
-			f.Value = typedFlag[string]{f.Value, func(text string) (string, error) {
-				warnOfFlag(zoneWarning("--"+f.Name, text, time.Now()))
-				return text, nil
-			}}
 		case kind != "int":
 		case f.Name == "success-threshold" || f.Name == "max-failure-ratio":
 			f.Value = typedFlag[int]{f.Value, api.ParsePercent}
@@ -97,17 +90,6 @@ func warnOfFlag(text string) {
 	}
 }
 
-// bareClock matches a time of day without a zone.
-var bareClock = regexp.MustCompile(`(^|[ T])\d\d?:\d\d(:\d\d)?$`)
-
-// zoneWarning returns a warning if a time of day has no zone, and the zone of now is not UTC. Otherwise it returns "".
-func zoneWarning(flag, value string, now time.Time) string {
-	if _, offset := now.Zone(); offset == 0 || !bareClock.MatchString(value) {
-		return ""
-	}
-	return fmt.Sprintf("%s: %s is read as UTC; if you mean this machine's time zone, write %q", flag, value, value+now.Format("-07:00"))
-}
-
 // parseNumber reads a whole number. A leading zero does not make it octal.
 func parseNumber(text string) (int64, error) {
 	for _, base := range []int{10, 0} {
@@ -124,29 +106,6 @@ func parseDays(text string) (int64, error) {
 		return int64(d / Day), nil
 	}
 	return parseNumber(text)
-}
-
-// WindowsFlag parses the values of --window. Like the setting, each value can contain several windows.
-func WindowsFlag(values []string) (windows []api.Window, err error) {
-	for _, value := range values {
-		for text := range strings.SplitSeq(value, ";") {
-			w, err := api.ParseWindow(text)
-			if err != nil {
-				return nil, err
-			}
-			windows = append(windows, w)
-		}
-	}
-	return windows, nil
-}
-
-// ParseMoment converts a time, or a duration before now, to the format of the API.
-func ParseMoment(s string) (string, error) {
-	if s == "" {
-		return "", nil
-	}
-	at, err := api.ParseTime(s, time.Now())
-	return Stamp(at), err
 }
 
 // RateFlag parses the value of the named flag as a rate.

@@ -69,7 +69,7 @@ It listens on one port, for swarm peers only.`,
 			if cfg.Metered, err = parseMetered(metered); err != nil {
 				return err
 			}
-			if cfg.Windows, err = cli.WindowsFlag(windows); err != nil {
+			if cfg.Windows, err = ownWindows(cmd, windows, warn); err != nil {
 				return err
 			}
 			if demoDir != "" {
@@ -110,7 +110,7 @@ It listens on one port, for swarm peers only.`,
 	f.StringVar(&cfg.ModulesDir, "modules-dir", install.DefaultModulesDir, "directory of update modules")
 	f.IntVar(&cfg.KeepVersions, "keep-versions", 2, "previous versions of each artifact to keep for a rollback")
 	f.StringVar(&budget, "versions-budget", "", "disk space for the previous versions of one artifact, such as 2GiB; at least one previous version is always kept")
-	f.StringArrayVar(&windows, "window", nil, "maintenance window of this machine, such as \"daily 22:00-04:00 Europe/Berlin\"; may be repeated")
+	f.StringArrayVar(&windows, "window", nil, "maintenance window of this machine, such as \"daily 22:00-04:00 Europe/Berlin\"; without a zone it is in this machine's, but in a file or the environment in UTC; may be repeated")
 	f.StringVar(&metered, "metered", "auto", "whether this machine's link is metered: yes, no, or auto to ask NetworkManager")
 	f.BoolVar(&cfg.OSUpdates, "os-updates", false, "let apt and dnf fetch packages through the mesh when the cluster setting agent.packages asks for it")
 	f.StringArrayVar(&secretPaths, "secret-path", nil, "URL of a repository whose path contains a secret to hide from the nodes; write * in place of the secret, as in https://dl.example.com/*; may be repeated")
@@ -125,6 +125,18 @@ It listens on one port, for swarm peers only.`,
 	cmd.AddCommand(newAgentEnrol(), newAgentUninstall(), newAgentRunService())
 	cmd.AddCommand(newAgentProve(), newAgentRunTransaction(), newAgentService(), newAgentLabel(), newAgentStatus(), newAgentHold(), newAgentImport(), newAgentReset(), newAgentPackages(), newAgentImages())
 	return cmd
+}
+
+// ownWindows reads --window. A configuration stays in UTC like every stored value, because an agent updates itself
+// while nobody looks at its files.
+func ownWindows(cmd *cobra.Command, values []string, warn func(string)) ([]api.Window, error) {
+	if cli.OnCommandLine(cmd, "window") {
+		return cli.WindowsIn(values, api.ZoneLocal)
+	}
+	if cli.LacksZone(values) {
+		warn("window: without a zone, a window in the configuration is in UTC; add a zone, or local for that of this machine")
+	}
+	return cli.WindowsIn(values, "UTC")
 }
 
 func keepBytes(budget string) (int64, error) {

@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"cmp"
 	"bytes"
 	"encoding/json"
 	"fmt"
@@ -42,6 +43,11 @@ poll interval. Every rollout prints a correlation id: all of its lines have it.`
   redflag logs --agent kiosk-17 --since 1h --grep "health gate" --follow`,
 		Args: cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			since, errSince := cli.ParseMoment(since)
+			until, errUntil := cli.ParseMoment(until)
+			if err := cmp.Or(errSince, errUntil); err != nil {
+				return err
+			}
 			q := url.Values{"limit": {"1000"}}
 			for name, v := range map[string]string{
 				"correlation": correlation, "agent": agent, "node": node, "since": since, "until": until, "grep": grep, "level": level,
@@ -108,7 +114,7 @@ func (p *logPrinter) run(q url.Values, limit int, follow bool) error {
 		}
 		if !follow {
 			if p.newest.IsZero() && !cli.WantsJSON(p.cmd) {
-				fmt.Fprintln(p.cmd.ErrOrStderr(), "No lines match. Note that times are in UTC, and that an agent's newest log lines arrive only when it next polls a node.")
+				fmt.Fprintln(p.cmd.ErrOrStderr(), "No lines match. Note that an agent's newest log lines arrive only when it next polls a node.")
 			}
 			return nil
 		}

@@ -35,7 +35,11 @@ func newMetricsUpdates() *cobra.Command {
 		Args: cli.ExactArgs(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			q := url.Values{"step": {step.String()}, "by": {by}}
-			for name, v := range map[string]string{"from": from, "to": to} {
+			for name, typed := range map[string]string{"from": from, "to": to} {
+				v, err := cli.ParseMoment(typed)
+				if err != nil {
+					return err
+				}
 				if v != "" {
 					q.Set(name, v)
 				}

@@ -129,7 +129,10 @@ func newSettingsSet() *cobra.Command {
 					return cli.Usagef("%q has no value: use KEY=VALUE\n  next: put quotes around a value that contains spaces, as in agent.upload_limit=\"1 MB/s\"; to remove a value, use redflag settings unset", a)
 				}
 				spec, _ := api.Spec(api.SettingKey(k))
-				portable := cli.SettingValue(spec, v)
+				portable, err := cli.SettingValue(spec, v)
+				if err != nil {
+					return err
+				}
 				if spec.Warning(portable) == "" { // the node warns of what it gets, and never sees what was typed
 					cli.PrintWarning(cmd, spec.Warning(v))
 				}

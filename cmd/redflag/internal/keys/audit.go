@@ -34,7 +34,7 @@ correlation id.`,
 		RunE: cli.Connected(func(cmd *cobra.Command, client *api.Client, _ []string) error {
 			if since != "" {
 				var err error
-				if filter.Since, err = api.ParseTime(since, time.Now()); err != nil {
+				if filter.Since, err = cli.ParseTime(since, time.Now()); err != nil {
 					return cli.WrongUsage(err)
 				}
 			}

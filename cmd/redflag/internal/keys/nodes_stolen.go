@@ -83,7 +83,7 @@ func ParseSince(text string) (time.Time, error) {
 		return time.Time{}, nil
 	}
 	now := time.Now()
-	at, err := api.ParseTime(text, now)
+	at, err := cli.ParseTime(text, now)
 	if err == nil && !at.Before(now) {
 		err = cli.Usagef("--since must be a time in the past, but %q is not", text)
 	}

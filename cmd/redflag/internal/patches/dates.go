@@ -13,17 +13,28 @@ import (
 // monthOnly matches a date without a day.
 var monthOnly = regexp.MustCompile(`^\s*(\d{4}[-/]\d\d?|(\d\d?/|[A-Za-z]+ )\d{4})\s*$`)
 
-// lastDay reads --until, and returns the start of that day in UTC. A duration of days counts from now on, because
-// an acceptance cannot end in the past.
-func lastDay(until string, now time.Time) (day time.Time, warning string, err error) {
-	if d, err := api.ParseDuration(strings.TrimPrefix(until, "+")); err == nil && d >= cli.Day {
-		return now.UTC().Add(d).Truncate(cli.Day), "", nil
+// endOfLastDay reads --until, and returns the last second of that day on this computer's clock. A duration of days
+// counts from now on, because an acceptance cannot end in the past.
+func endOfLastDay(until string, now time.Time) (end time.Time, warning string, err error) {
+	zone := time.UTC
+	if !strings.HasSuffix(until, " UTC") {
+		if zone, err = cli.Zone(); err != nil {
+			return end, "", err
+		}
 	}
-	day, err = api.ParseTime(until, now)
-	if err == nil && monthOnly.MatchString(until) {
-		warning = fmt.Sprintf("--until %s names no day, so the exception ends on the first day of that month. To include the whole month, repeat the command with --until %s", until, day.AddDate(0, 1, -1).Format(time.DateOnly))
+	var at time.Time
+	if d, errDuration := api.ParseDuration(strings.TrimPrefix(until, "+")); errDuration == nil && d >= cli.Day {
+		at = now.In(zone).AddDate(0, 0, int(d/cli.Day)).Add(d % cli.Day)
+	} else if at, err = api.ParseTimeIn(until, now, zone); err != nil {
+		return end, "", err
 	}
-	return day.Truncate(cli.Day), warning, err
+	year, month, day := at.In(zone).Date()
+	date := time.Date(year, month, day, 0, 0, 0, 0, time.UTC)
+	if monthOnly.MatchString(until) {
+		warning = fmt.Sprintf("--until %s names no day, so the exception ends on the first day of that month. To include the whole month, repeat the command with --until %s", until, date.AddDate(0, 1, -1).Format(time.DateOnly))
+	}
+	next, err := api.ParseTimeIn(date.AddDate(0, 0, 1).Format(time.DateOnly), now, zone) // a day need not have 24 hours
+	return next.Add(-time.Second), warning, err
 }
 
 // monthOf converts --month to the form of the API. The name of a month means the last one that has begun. The

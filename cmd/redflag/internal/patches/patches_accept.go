@@ -38,7 +38,7 @@ Without a package the command lists all exceptions.`,
 	f := cmd.Flags()
 	f.StringArrayVar(&flags.to, "to", nil, cli.SelectHelp)
 	f.StringVar(&flags.reason, "reason", "", "why the updates cannot be installed, for auditors")
-	f.StringVar(&flags.until, "until", "", "last day of the exception in UTC, such as 2027-03-31, or 90d for 90 days from now")
+	f.StringVar(&flags.until, "until", "", "last day of the exception in this computer's time zone, such as 2027-03-31, or 90d for 90 days from now")
 	f.IntVar(&flags.withdraw, "withdraw", 0, "end the exception with this ID now")
 	return cmd
 }
@@ -112,12 +112,12 @@ func (f *exceptionFlags) request(cmd *cobra.Command, packages []string) (req api
 	}
 	req = api.AcceptRequest{Packages: splitLists(packages), Reason: f.reason, Exclude: f.exclude}
 	if f.until != "" {
-		last, warning, err := lastDay(f.until, time.Now())
+		end, warning, err := endOfLastDay(f.until, time.Now())
 		if err != nil {
 			return req, cli.WrongUsage(err)
 		}
 		cli.PrintWarning(cmd, strings.Replace(warning, "exception", f.noun(), 1))
-		req.Until = last.Add(cli.Day - time.Second)
+		req.Until = end
 	}
 	if req.Selector, err = api.ParseSelector(f.to...); err == nil {
 		err = req.Validate()
@@ -191,7 +191,7 @@ func (f *exceptionFlags) print(cmd *cobra.Command, all ...api.Acceptance) error 
 		}
 		until := "-"
 		if !a.Until.IsZero() {
-			until = a.Until.UTC().Format(time.DateOnly)
+			until = cli.LocalTime(a.Until)
 		}
 		rows = append(rows, []string{strconv.Itoa(a.ID), strings.Join(a.Packages, " "), a.Selector.String(), a.By, until, state, cli.Plain(a.Reason)})
 	}

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -40,7 +39,7 @@ Without a package the command lists all exclusions.`,
 	f := cmd.Flags()
 	f.StringArrayVar(&flags.to, "to", nil, cli.SelectHelp)
 	f.StringVar(&flags.reason, "reason", "", "why the packages must not be installed, for colleagues and auditors")
-	f.StringVar(&flags.until, "until", "", "last day of the exclusion in UTC, such as 2027-03-31, or 90d for 90 days from now")
+	f.StringVar(&flags.until, "until", "", "last day of the exclusion in this computer's time zone, such as 2027-03-31, or 90d for 90 days from now")
 	f.IntVar(&flags.withdraw, "withdraw", 0, "end the exclusion with this ID now")
 	return cmd
 }
@@ -69,7 +68,7 @@ func (p *preview) printExclusions(cmd *cobra.Command) {
 	for _, e := range p.Excluded {
 		until := ""
 		if !e.Until.IsZero() {
-			until = " until " + e.Until.UTC().Format(time.DateOnly)
+			until = " until " + cli.LocalTime(e.Until)
 		}
 		updates := strings.ReplaceAll(strings.Join(e.Packages, ", "), "=", " ")
 		fmt.Fprintln(cmd.ErrOrStderr(), cli.Plain("left out by exclusion "+strconv.Itoa(e.ID)+until+": "+updates+" ("+e.Reason+")"))

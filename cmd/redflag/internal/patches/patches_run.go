@@ -40,6 +40,9 @@ and of rollout create:
   wave, region-order, soak, success-threshold, max-failure-ratio, window, gate, per-site,
   per-label, fetch-ahead, fetch-window, urgent, override-holds-after, retry, no-retry, timeout, expires
 
+In a policy that the cluster does not know yet, when, window and fetch-window must name their time
+zone. In one that is in force, they are in UTC without a zone.
+
 While the window of a date is open, each run looks for missing updates until it finds some. If no
 run has dealt with the last date, the next one does, however late. A run keeps no state on this
 machine, and can be repeated or killed at any point. It renews the signature of its role.
@@ -119,7 +122,7 @@ func runPolicies(cmd *cobra.Command, paths []string, dry bool) error {
 	if err != nil {
 		return err
 	}
-	policies, invalid := readPolicies(files, client, cmd.ErrOrStderr())
+	policies, invalid := readPolicies(cmd.Context(), files, client, cmd.ErrOrStderr())
 	runner := newRunner(cmd, client)
 	report := runReport{Policies: []policyReport{}, Problems: []string{}}
 	if !dry {

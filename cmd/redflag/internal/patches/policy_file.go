@@ -2,6 +2,7 @@ package patches
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -63,8 +64,34 @@ func hasPolicyName(file string) bool {
 	return (ext == ".yaml" || ext == ".yml") && !strings.HasPrefix(file, ".")
 }
 
-// readPolicy reads a policy with the flags of the commands that it stands for, so that both take the same values.
-func readPolicy(file string, client *api.Client, warnings io.Writer) (*policy.Policy, error) {
+// readPolicy reads a policy, and refuses a new one that does not name its time zone. A file has no zone of its own,
+// because it moves from one computer to another. A policy that is in force stays in UTC.
+func readPolicy(ctx context.Context, file string, client *api.Client, warnings io.Writer) (*policy.Policy, error) {
+	p, withoutZone, err := parsePolicy(file, client, warnings)
+	if err != nil || len(withoutZone) == 0 {
+		return p, err
+	}
+	inForce, err := (&policy.Runner{Client: client}).InForce(ctx, p)
+	if err != nil {
+		return nil, about(file, err)
+	}
+	zone := "Europe/Berlin"
+	if own, err := cli.Zone(); err == nil {
+		zone = own.String()
+	}
+	lines := strings.Join(withoutZone, `", "`)
+	if !inForce {
+		return nil, cli.Usagef("%s: a new policy must name its time zone, which is missing in \"%s\"\n  next: add the zone at the end, as in \"%s %s\"", file, lines, withoutZone[0], zone)
+	}
+	if zone != "UTC" {
+		fmt.Fprintln(warnings, cli.Plain(fmt.Sprintf("warning: %s: \"%s\" is in UTC; add UTC, or the zone that you mean", file, lines)))
+	}
+	return p, nil
+}
+
+// parsePolicy reads a policy with the flags of the commands that it stands for, so that both take the same values.
+// withoutZone has the entries that name no time zone, and that it has read as UTC.
+func parsePolicy(file string, client *api.Client, warnings io.Writer) (_ *policy.Policy, withoutZone []string, _ error) {
 	a, p, when := &approval{}, &policy.Policy{File: file}, ""
 	approve, keys := a.command(), &cobra.Command{Use: "redflag patches run"}
 	keys.SetErr(warnings)
@@ -78,20 +105,30 @@ func readPolicy(file string, client *api.Client, warnings io.Writer) (*policy.Po
 	f.BoolVar(&p.Scan, "scan", true, "")
 	f.DurationVar(&p.WithdrawAfter, "withdraw-after", 0, "")
 	downloadEarly := f.Bool("download-early", false, "")
-	plan := rollouts.AddPlanFlags(keys)
+	plan := rollouts.AddPlanFlags(keys, func(windows []string) ([]api.Window, error) {
+		for text := range strings.SplitSeq(strings.Join(windows, ";"), ";") {
+			if cli.LacksZone([]string{text}) {
+				withoutZone = append(withoutZone, strings.TrimSpace(text))
+			}
+		}
+		return cli.WindowsIn(windows, "UTC")
+	})
 	cli.ReadValues(keys)
 	if err := cli.ApplyFile(keys, file); err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() { // a pipe cannot be read twice
 		text, err := textfile.Read(file, textfile.MaxSize)
 		if err != nil {
-			return nil, cli.WrongUsage(err)
+			return nil, nil, cli.WrongUsage(err)
 		}
 		p.Text = string(text)
 	}
 	if when == "" {
-		return nil, cli.Usagef("the policy %s does not say when to patch\n  next: add a line such as \"when: second tuesday 02:00-05:00 Europe/Berlin\"", file)
+		return nil, nil, cli.Usagef("the policy %s does not say when to patch\n  next: add a line such as \"when: second tuesday 02:00-05:00 Europe/Berlin\"", file)
+	}
+	if policy.WhenWithZone(when, "UTC") != when {
+		withoutZone = append(withoutZone, when)
 	}
 	a.relativeTo(filepath.Dir(file))
 	var errs [4]error
@@ -104,7 +141,7 @@ func readPolicy(file string, client *api.Client, warnings io.Writer) (*policy.Po
 	if err == nil {
 		err = p.Validate()
 	}
-	return p, about(file, err)
+	return p, withoutZone, about(file, err)
 }
 
 // relativeTo makes the paths of a policy relative to its directory: a timer has no working directory of its own.
@@ -127,9 +164,9 @@ type invalidFile struct {
 }
 
 // readPolicies returns the valid policies in files, and the other files.
-func readPolicies(files []string, client *api.Client, warnings io.Writer) (all []*policy.Policy, invalid []invalidFile) {
+func readPolicies(ctx context.Context, files []string, client *api.Client, warnings io.Writer) (all []*policy.Policy, invalid []invalidFile) {
 	for _, file := range files {
-		p, err := readPolicy(file, client, warnings)
+		p, err := readPolicy(ctx, file, client, warnings)
 		if err == nil && slices.ContainsFunc(all, func(o *policy.Policy) bool { return strings.EqualFold(o.Name, p.Name) }) {
 			err = cli.Usagef("%s: this file is skipped, because another policy has the name %s\n  next: give each policy its own name, by adding a line such as \"name: weekly\" to its file", file, p.Name)
 		}

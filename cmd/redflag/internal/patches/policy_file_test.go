@@ -4,6 +4,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -34,7 +35,8 @@ func readSaved(t *testing.T, text string) (*policy.Policy, error) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "monthly.yaml")
 	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
-	return readPolicy(file, nil, io.Discard)
+	p, _, err := parsePolicy(file, nil, io.Discard)
+	return p, err
 }
 
 func TestPolicyIsReadAsPeopleSaveIt(t *testing.T) {
@@ -76,6 +78,25 @@ func TestPolicyWithAMistakeIsRefused(t *testing.T) {
 		_, err := readSaved(t, text)
 		require.ErrorContains(t, err, want, text)
 		require.Equal(t, cli.ExitUsage, cli.ExitCode(err), text)
+	}
+}
+
+func TestPolicyIsNeverInTheZoneOfItsComputer(t *testing.T) {
+	t.Setenv("TZ", "America/Los_Angeles")
+	for text, want := range map[string][]string{
+		"when: second tuesday":                                    {"second tuesday"},
+		"when: fridays UTC\nwindow: 1am-2am UTC; sat 02:00-05:00": {"sat 02:00-05:00"},
+		"when: daily 6am-9am\nfetch-window: [20:00-22:00]":        {"daily 6am-9am", "20:00-22:00"},
+		"when: second tuesday +3 UTC":                             nil,
+	} {
+		file := filepath.Join(t.TempDir(), "monthly.yaml")
+		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
+		p, withoutZone, err := parsePolicy(file, nil, io.Discard)
+		require.NoError(t, err)
+		require.Equal(t, want, withoutZone)
+		for _, w := range slices.Concat([]api.Window{p.When}, p.Plan.Windows, p.Plan.FetchWindows) {
+			require.Equal(t, "UTC", w.Zone, text)
+		}
 	}
 }
 

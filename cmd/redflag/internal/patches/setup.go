@@ -1,7 +1,6 @@
 package patches
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -11,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"redflag/agent/host/system"
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/keys"
@@ -135,7 +133,11 @@ func (s *setup) look(ctx context.Context) error {
 	if len(s.agents) == 0 {
 		return api.Errorf(api.CodeConflict, "no machine is enrolled yet").WithHint("redflag token create --allow-reboot prints an enrolment command; run that on each machine, then repeat redflag patches setup")
 	}
-	s.zone = cmp.Or(new(system.System).Zone(), "UTC")
+	zone, err := cli.Zone()
+	if err != nil {
+		return err
+	}
+	s.zone = zone.String()
 	return s.get(ctx, "/v1/settings", &s.settings)
 }
 
@@ -192,12 +194,9 @@ func (s *setup) setting(layer api.SettingsLayer, key api.SettingKey) string {
 
 // set changes a setting, unless it has that value.
 func (s *setup) set(ctx context.Context, layer api.SettingsLayer, key api.SettingKey, value string) error {
-	for _, spec := range api.SettingSpecs {
-		if spec.Key == key {
-			value = spec.Portable(value)
-		}
-	}
-	if s.setting(layer, key) == value {
+	spec, _ := api.Spec(key)
+	value = spec.Portable(value)
+	if spec.WithZone(s.setting(layer, key), "UTC") == spec.WithZone(value, "UTC") {
 		return nil
 	}
 	change := api.SettingsChange{Layer: layer, Values: map[api.SettingKey]string{key: value}}

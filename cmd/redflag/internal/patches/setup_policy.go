@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -64,7 +65,7 @@ func (p *policyStep) ask(ctx context.Context, s *setup) error {
 	if len(current) == 0 || s.cmd.Flags().Changed("soak") {
 		p.values["soak"] = api.Duration(p.soak).String()
 	}
-	fallback := cmp.Or(current.text("when"), "second tuesday "+patchHours+" "+s.zone)
+	fallback := cmp.Or(policy.WhenWithZone(current.text("when"), p.zoneOfFile(s)), "second tuesday "+patchHours+" "+s.zone)
 	return s.ask(ctx, question{
 		intro: "On patch day the updates are chosen, and the canary installs them. The other machines install them in their next maintenance window.",
 		text:  "Patch day, such as 2nd tuesday or fridays?", flag: "when", given: p.given, fallback: fallback,
@@ -83,6 +84,15 @@ func (p *policyStep) ask(ctx context.Context, s *setup) error {
 			return nil
 		},
 	})
+}
+
+// zoneOfFile returns the zone of a patch day whose file names none. A policy that is in force stays in UTC.
+func (p *policyStep) zoneOfFile(s *setup) string {
+	inForce := func(r *shownPolicy) bool { return r.Name == s.policy.name() && !r.Selector.IsEmpty() }
+	if slices.ContainsFunc(p.reported, inForce) {
+		return "UTC"
+	}
+	return s.zone
 }
 
 // findPolicies finds what is in force, and shows it.

@@ -203,7 +203,7 @@ func TestPatchDayGetsHoursAndZone(t *testing.T) {
 func TestPolicyTakesRebootInAnyCase(t *testing.T) {
 	s, _ := testSetup(t, "")
 	require.NoError(t, s.stage.writeConfig(stagedPolicy, map[string]any{"when": "daily", "reboot": "Always"}))
-	p, err := readPolicy(s.stage.path(stagedPolicy), s.client, io.Discard)
+	p, _, err := parsePolicy(s.stage.path(stagedPolicy), s.client, io.Discard)
 	require.NoError(t, err)
 	require.Equal(t, api.RebootAlways, p.Install.Reboot)
 }
@@ -216,7 +216,7 @@ func TestPolicyRebootsForServicesOnlyIfItSaysSo(t *testing.T) {
 	} {
 		s, _ := testSetup(t, "")
 		require.NoError(t, s.stage.write(stagedPolicy, []byte("when: daily\n"+text)))
-		p, err := readPolicy(s.stage.path(stagedPolicy), s.client, io.Discard)
+		p, _, err := parsePolicy(s.stage.path(stagedPolicy), s.client, io.Discard)
 		require.NoError(t, err)
 		require.Equal(t, want, p.Approval.RebootForServices, text)
 	}

@@ -22,7 +22,7 @@ func (w *windowStep) flags(f *pflag.FlagSet) {
 
 func (w *windowStep) ask(ctx context.Context, s *setup) error {
 	zone := fleetZone(s.agents, s.zone)
-	fallback := cmp.Or(s.setting(clusterLayer, api.SettingWindows), "daily "+windowHours+" "+zone)
+	fallback := cmp.Or(api.WindowsWithZone(s.setting(clusterLayer, api.SettingWindows), "UTC"), "daily "+windowHours+" "+zone)
 	return s.ask(ctx, question{
 		intro: "Write DAYS HH:MM-HH:MM, such as: weekdays 04:00-06:00, weekends 20:00-23:00, or tue,thu 22:00-04:00.",
 		text:  "When may the others install and reboot?", flag: "window", given: w.given, fallback: fallback,

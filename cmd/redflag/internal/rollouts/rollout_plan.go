@@ -27,6 +27,8 @@ type planFlags struct {
 	noRetry                        bool
 	timeout, expiry, soak          time.Duration
 	terms                          termFlags
+	// readWindows is nil on the command line.
+	readWindows cli.WindowReader
 }
 
 // add adds all flags of a plan.
@@ -44,7 +46,7 @@ func (p *planFlags) addCommon(cmd *cobra.Command) {
 	f.IntVar(&p.success, "success-threshold", 100, "percentage of a wave that must succeed before the next wave opens")
 	f.IntVar(&p.failures, "max-failure-ratio", 0, fmt.Sprintf("halt the rollout if more than this percentage of a wave fails; 0 disables this; with --wave or --region-order the default is 100 minus --success-threshold, but at least %d", StagedFailures))
 	f.DurationVar(&p.soak, "soak", 0, "time for which the agents of a wave must stay healthy before the next wave opens, such as 30m; healthy means that the agents stay online, their health checks pass, their services keep running, and nothing restarts in a loop")
-	f.StringArrayVar(&p.windows, "window", nil, `maintenance window, such as "mon-fri 22:00-04:00 Europe/Berlin" or "second tuesday 02:00-05:00"; may be repeated`)
+	f.StringArrayVar(&p.windows, "window", nil, `maintenance window, such as "mon-fri 22:00-04:00 Europe/Berlin" or "second tuesday 02:00-05:00" (in this computer's time zone); may be repeated`)
 	f.StringSliceVar(&p.gates, "gate", nil, "condition that a machine must meet: disk=2GiB (free space in addition to the payload), load=150 (maximum load, in percent per CPU), power (on mains power), battery=50 (on mains power, or at least this percentage of charge), lock (package manager not locked), unmetered (download only over an unmetered link)")
 	f.StringSliceVar(&p.retries, "retry", nil, "retry rule for an error class: network=4 for four tries, or network=4:1m:30m to wait at least 1m and at most 30m between the tries")
 	f.BoolVar(&p.noRetry, "no-retry", false, "disable automatic retries")
@@ -77,7 +79,11 @@ func (p *planFlags) plan() (api.Plan, error) {
 			cli.PrintWarning(p.cmd, fmt.Sprintf("--wave %s adds no agents after %s: each wave is a total that includes the earlier waves, so the values should increase, as in 10%%,20%%,50%%. The command continues with the waves as you gave them", b, a))
 		}
 	}
-	if plan.Windows, err = cli.WindowsFlag(p.windows); err != nil {
+	readWindows := p.readWindows
+	if readWindows == nil {
+		readWindows = cli.WindowsFlag
+	}
+	if plan.Windows, err = readWindows(p.windows); err != nil {
 		return plan, err
 	}
 	for _, s := range joinDecimals(p.gates) {
@@ -85,7 +91,7 @@ func (p *planFlags) plan() (api.Plan, error) {
 			return plan, err
 		}
 	}
-	if err := cmp.Or(p.addRetries(&plan), p.terms.fill(&plan)); err != nil {
+	if err := cmp.Or(p.addRetries(&plan), p.terms.fill(&plan, readWindows)); err != nil {
 		return plan, err
 	}
 	plan.NoTurns = p.cmd.Flags().Changed("per-site") && plan.PerSite == 0

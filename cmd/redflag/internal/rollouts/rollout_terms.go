@@ -35,10 +35,10 @@ func (t *termFlags) add(cmd *cobra.Command) {
 	f.DurationVar(&t.overrideHolds, "override-holds-after", 0, "once the rollout is this old, such as 3d, update even the machines that an application or administrator has put on hold (default: never)")
 }
 
-func (t *termFlags) fill(plan *api.Plan) (err error) {
+func (t *termFlags) fill(plan *api.Plan, readWindows cli.WindowReader) (err error) {
 	plan.FetchAhead, plan.KeepEarlier, plan.Urgent = t.fetchAhead || len(t.fetchWindows) > 0, t.keepEarlier, t.urgent
 	plan.PerSite, plan.PerLabel, plan.OverrideHoldsAfter = t.perSite, t.perLabel, api.Duration(t.overrideHolds)
-	plan.FetchWindows, err = cli.WindowsFlag(t.fetchWindows)
+	plan.FetchWindows, err = readWindows(t.fetchWindows)
 	return err
 }
 

@@ -34,7 +34,7 @@ import { Label } from './agents/Actions';
 import { Changes } from './agents/Changes';
 import { Unfinished } from './agents/Unfinished';
 import { LogTable } from './Logs';
-import { effective } from './settings/layers';
+import { effective, zoned } from './settings/layers';
 import { WindowsButton } from './settings/Windows';
 
 export function AgentPage() {
@@ -258,9 +258,9 @@ function AgentSettings({ id }: { id: string }) {
               label="Settings of this machine" rows={set} rowKey={(e) => e.key}
               columns={[
                 { name: 'Setting', cell: (e) => <span className="rf-mono">{e.key}</span> },
-                { name: 'Value', cell: (e) => <b className="rf-mono">{compactSizes(e.value) || 'none'}</b> },
+                { name: 'Value', cell: (e) => <b className="rf-mono">{compactSizes(zoned(e.key, e.value, 'UTC')) || 'none'}</b> },
                 { name: 'Layer', cell: (e) => <span className="rf-mono">{effective(e).map((l) => l.layer).join(' + ')}</span> },
-                { name: 'Overrides', wide: true, cell: (e) => e.layers.slice(0, -effective(e).length).map((l) => `${l.layer} (${l.value})`).join(', ') },
+                { name: 'Overrides', wide: true, cell: (e) => e.layers.slice(0, -effective(e).length).map((l) => `${l.layer} (${zoned(e.key, l.value, 'UTC')})`).join(', ') },
                 { name: 'Expires', right: true, cell: (e) => <Ago at={effective(e).flatMap((l) => l.expires ?? []).toSorted()[0]} /> },
               ]}
             />

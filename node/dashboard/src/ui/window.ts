@@ -25,3 +25,23 @@ export function windowText(w: Window): string {
   const when = w.date ?? [week, days, w.after && `+${w.after}`].filter(Boolean).join(' ');
   return `${when} ${clock(w.from)}-${clock(w.to)} ${w.zone}`;
 }
+
+const namedRate = /\S+=(?:[\d.,]+ +(?=[kmg]i?b))?\S+/gi;
+
+/** splitRates separates the window in a part of a schedule from its rates. */
+export const splitRates = (part: string) => ({
+  window: part.replace(namedRate, '').trim(),
+  rates: (part.match(namedRate) ?? []).map((rate) => rate.replaceAll(' ', '')).join(' '),
+});
+
+/** endsWithZone matches a text whose last word is neither a date nor a time of day. */
+const endsWithZone = /(?:^|\s)(?![ap]\.?m\b|midnight|noon)[a-z]\S*$/i;
+
+/**
+ * withZone adds a zone to each window, freeze or part of a schedule that names none. The node would read that as UTC,
+ * so typed text gets the browser's zone, as it does on the command line, and stored text is shown with UTC.
+ */
+export const withZone = (text: string, zone: string) => text.split(';').map((part) => {
+  const { window, rates } = splitRates(part);
+  return window === '' || endsWithZone.test(window) ? part : part.replace(part.trim(), () => `${window} ${zone} ${rates}`.trim());
+}).join(';');

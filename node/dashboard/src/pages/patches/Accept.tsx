@@ -7,11 +7,11 @@ import type { Acceptance } from '../../api/types';
 import { MachinesField } from '../../tasks/MachinesField';
 import { Card } from '../../ui/Card';
 import { ConfirmButton } from '../../ui/Confirm';
-import { shellQuote, splitList } from '../../ui/format';
+import { exactTime, localTime, shellQuote, splitList } from '../../ui/format';
 import { flags, isReadable, parseSelector, parseTerms, terms } from '../../ui/Selectors';
 import { Table } from '../../ui/Table';
 
-const inDays = (n: number) => new Date(Date.now() + n * 86_400_000).toISOString().slice(0, 10);
+const inDays = (n: number) => exactTime(Date.now() + n * 86_400_000).slice(0, 10);
 
 /** Accept records the decision to live without updates that machines keep back. */
 export function Accept({ name = '', select, ...button }: { name?: string; select: string[] } & ButtonProps) {
@@ -28,7 +28,7 @@ export function Accept({ name = '', select, ...button }: { name?: string; select
       bounded {...button} title="Accept that machines keep updates back?" action="Accept" ready={packages.length > 0 && isReadable(to) && text.until !== '' && reason !== ''}
       cli={`redflag patches accept ${packages.map(shellQuote).join(' ') || 'PACKAGE'}${flags('to', to)}${flags('until', [text.until])}${flags('reason', [reason || 'REASON'])}`}
       onConfirm={async () => {
-        await call('POST', '/v1/acceptances', { packages, selector, reason, until: `${text.until}T23:59:59Z` });
+        await call('POST', '/v1/acceptances', { packages, selector, reason, until: new Date(`${text.until}T23:59:59`).toISOString() });
         setTyped({});
       }}
       body={(
@@ -77,7 +77,7 @@ export function Decisions({ label, rows }: { label: string; rows: Acceptance[] }
         { name: 'Machines', cell: (a) => terms(a.selector).join(' ') },
         { name: 'Reason', fill: true, cell: (a) => <span className="rf-break">{a.reason}</span> },
         { name: 'By', cell: (a) => a.by },
-        { name: 'Until', cell: (a) => (hasEnd(a) ? a.until.slice(0, 10) : 'no end') },
+        { name: 'Until', cell: (a) => (hasEnd(a) ? localTime(a.until) : 'no end') },
         { name: 'Action', right: true, cell: (a) => <Withdraw acceptance={a} /> },
       ]}
     />

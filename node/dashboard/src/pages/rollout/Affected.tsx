@@ -9,7 +9,7 @@ import { Facts } from '../../ui/Card';
 import { bytes, count, plural } from '../../ui/format';
 import { waveRows } from '../../ui/Plan';
 import { Table } from '../../ui/Table';
-import { ownZone, windowText } from '../../ui/window';
+import { ownZone, windowText, withZone } from '../../ui/window';
 
 export const inRegion = (hit: AgentSummary | undefined) => (region: string) => hit?.regions.find((r) => r.region === region)?.agents ?? 0;
 
@@ -72,7 +72,7 @@ function When({ plan }: { plan: Plan }) {
   return (
     <>
       {windows.length === 0 ? 'at any time' : <>within {windows.map(windowText).join(' or ')}{open ? ': open now' : next && <>: opens <Ago at={next} /></>}</>}
-      {own.length > 0 && `; maintenance windows in the settings: ${own.map((v) => `${v.layer} ${v.value}`).join('; ')}`}
+      {own.length > 0 && `; maintenance windows in the settings: ${own.map((v) => `${v.layer} ${withZone(v.value, 'UTC')}`).join('; ')}`}
     </>
   );
 }

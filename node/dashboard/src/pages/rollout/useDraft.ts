@@ -3,8 +3,9 @@ import { useState } from 'react';
 import { asProblem } from '../../api/problem';
 import { queries } from '../../api/queries';
 import type { Selector } from '../../api/types';
-import { sentence } from '../../ui/format';
+import { browserZone, sentence } from '../../ui/format';
 import { terms } from '../../ui/Selectors';
+import { withZone } from '../../ui/window';
 import { needsArtifact, selectorOf, type Draft, type Entered, type ReadWindows } from './draft';
 
 const canaryFirst = { waves: 'ring=canary', soak: '30m' };
@@ -12,7 +13,7 @@ const allAtOnce = { waves: '', soak: '' };
 
 /** useWindows has the node read the windows of a field. */
 function useWindows(texts: string[]): ReadWindows {
-  const { data, error } = useQuery(queries.windows(texts.join(';')));
+  const { data, error } = useQuery(queries.windows(withZone(texts.join(';'), browserZone)));
   if (data || !error) return { list: data?.map((w) => w.window) };
   const { message, hint } = asProblem(error);
   return { error: [message, hint].filter(Boolean).map(sentence).join(' ') };

@@ -1,9 +1,9 @@
 import { Switch, Text, TextInput } from '@mantine/core';
 import { useState } from 'react';
 import type { SettingSpec } from '../../api/types';
-import { compactSizes, decimal } from '../../ui/format';
+import { browserZone, compactSizes, decimal } from '../../ui/format';
 import { commonSettings } from './common';
-import { freeze, namesNoDay } from './layers';
+import { freeze, namesNoDay, zoned } from './layers';
 import { PaintButton } from './Painter';
 
 const examples: Record<string, string> = { rate: '8mbit, or unlimited', duration: '30s, 5m, 1h', bytes: '500MB' };
@@ -12,7 +12,7 @@ const examples: Record<string, string> = { rate: '8mbit, or unlimited', duration
 export function written(spec: SettingSpec, value: string, round = Math.round): string {
   if (spec.key === freeze && value !== '' && namesNoDay(value)) return 'exempt';
   const hours = spec.type === 'duration' ? Number(/^(\d+)h$/.exec(value)?.[1]) : 0;
-  return hours > 24 && hours % 24 === 0 ? `${hours / 24}d` : compactSizes(value, round);
+  return hours > 24 && hours % 24 === 0 ? `${hours / 24}d` : compactSizes(zoned(spec.key, value, 'UTC'), round);
 }
 
 /** Field edits one setting. change(undefined) discards the edit. */
@@ -30,7 +30,7 @@ export function Field({ spec, now, changed, shown, change, disabled }: {
     <>
       <TextInput
         aria-label={spec.key} value={typed ?? written(spec, shown)} placeholder={commonSettings[spec.key]?.example ?? examples[spec.type] ?? ''} spellCheck={false} w={260} maw="100%" title={written(spec, shown)}
-        onChange={(e) => { setTyped(e.currentTarget.value); set(e.currentTarget.value); }} onBlur={() => setTyped(undefined)} styles={{ input: { fontFamily: 'var(--mantine-font-family-monospace)' } }}
+        onChange={(e) => { setTyped(e.currentTarget.value); set(zoned(spec.key, e.currentTarget.value, browserZone)); }} onBlur={() => setTyped(undefined)} styles={{ input: { fontFamily: 'var(--mantine-font-family-monospace)' } }}
       />
       {spec.key.endsWith('.schedule') && <PaintButton name={spec.key} value={shown} take={(v) => change(v === now ? undefined : v)} />}
     </>

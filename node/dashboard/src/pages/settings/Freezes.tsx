@@ -1,6 +1,6 @@
 import { Text } from '@mantine/core';
 import type { SettingExplained, Settings } from '../../api/types';
-import { cluster, freeze, namesNoDay } from './layers';
+import { cluster, freeze, namesNoDay, zoned } from './layers';
 
 /**
  * Freezes says which freezes of less specific layers apply besides the value own. Only for one agent are all of them
@@ -12,7 +12,7 @@ export function Freezes({ settings, layer, own, explained }: { settings: Setting
   const applying = wider.slice(wider.findLastIndex((v) => namesNoDay(v.value)) + 1);
   return (
     <>
-      {applying.map((v) => <Text key={v.layer} size="xs" c="dimmed" mt={4} className="rf-break">Also frozen by {v.layer}: {v.value}</Text>)}
+      {applying.map((v) => <Text key={v.layer} size="xs" c="dimmed" mt={4} className="rf-break">Also frozen by {v.layer}: {zoned(freeze, v.value, 'UTC')}</Text>)}
       {layer.startsWith('label:') && <Text size="xs" c="dimmed" mt={4}>Regions and other labels can add freezes, or drop them</Text>}
     </>
   );

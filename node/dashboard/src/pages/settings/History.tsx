@@ -12,7 +12,7 @@ import { compactSizes, plural } from '../../ui/format';
 import { Pager } from '../../ui/Pager';
 import { Settled } from '../../ui/Settled';
 import { Table } from '../../ui/Table';
-import { freeze, namesNoDay, reach } from './layers';
+import { freeze, namesNoDay, reach, zoned } from './layers';
 
 /** History lists the changes of settings, and can undo them. */
 export function History() {
@@ -67,5 +67,5 @@ function Undo({ record: c }: { record: SettingsRecord }) {
 
 function shown(key: string, value: string): string {
   if (value === '') return 'unset';
-  return key === freeze && namesNoDay(value) ? 'exempt' : compactSizes(value);
+  return key === freeze && namesNoDay(value) ? 'exempt' : compactSizes(zoned(key, value, 'UTC'));
 }

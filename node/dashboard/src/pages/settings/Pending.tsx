@@ -7,7 +7,7 @@ import type { Settings } from '../../api/types';
 import { ConfirmButton } from '../../ui/Confirm';
 import { plural, shellQuote } from '../../ui/format';
 import { Table } from '../../ui/Table';
-import { cluster, layerFlags, reach, valuesOf } from './layers';
+import { cluster, layerFlags, reach, valuesOf, zoned } from './layers';
 
 /** Changes by key; an empty text removes the value from the layer. */
 export type Changes = Record<string, string>;
@@ -35,7 +35,7 @@ export function Pending({ settings, layer, changes, base, rebase, clear }: {
       label="Changes" rows={keys} rowKey={(k) => k}
       columns={[
         { name: 'Setting', cell: (k) => <span className="rf-mono">{k}</span> },
-        { name: 'Current', cell: (k) => <s className="rf-mono">{now[k] ?? fallback(k)}</s> },
+        { name: 'Current', cell: (k) => <s className="rf-mono">{zoned(k, now[k] ?? '', 'UTC') || fallback(k)}</s> },
         { name: 'New', cell: (k) => (changes[k] === '' ? <span>{fallback(k)} (not set)</span> : <b className="rf-mono">{changes[k]}</b>) },
       ]}
     />

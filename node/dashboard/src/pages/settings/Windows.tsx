@@ -11,7 +11,7 @@ import { useMay, useOperator } from '../../auth/session';
 import { Command } from '../../ui/Cli';
 import { browserZone, localTime, sentence } from '../../ui/format';
 import { ProblemNote, Settled } from '../../ui/Settled';
-import { ownZone, windowText } from '../../ui/window';
+import { ownZone, windowText, withZone } from '../../ui/window';
 import { cluster, freeze, reach, valuesOf, widestLayer, windows } from './layers';
 import { commands } from './Pending';
 
@@ -87,7 +87,7 @@ function Form({ loaded, layer, close }: { loaded: Settings; layer: string; close
   const [frozen, setFrozen] = useState<string>();
   const read = useQuery(queries.windows(now[windows] ?? '', browserZone));
   const shown = rows ?? rowsOf(now[windows] ?? '', read.data);
-  const values = { ...(rows && { [windows]: valueOf(rows) }), ...(frozen !== undefined && { [freeze]: frozen.trim() }) };
+  const values = { ...(rows && { [windows]: withZone(valueOf(rows), browserZone) }), ...(frozen !== undefined && { [freeze]: withZone(frozen.trim(), browserZone) }) };
   const edited = Object.keys(values).length > 0;
   // The version that the edits are based on: the node refuses them if another operator has saved meanwhile. A change
   // of other settings is no conflict, so the base follows it.
@@ -126,7 +126,7 @@ function Form({ loaded, layer, close }: { loaded: Settings; layer: string; close
           <Group><Button variant="default" onClick={add}>Add a window</Button></Group>
           <TextInput
             label="Freezes" description="Days on which only rollbacks and urgent rollouts change machines. A semicolon separates them." placeholder={`None; or 2026-12-15..2027-01-06 ${browserZone}`}
-            value={frozen ?? now[freeze] ?? ''} onChange={(e) => setFrozen(e.currentTarget.value)} spellCheck={false}
+            value={frozen ?? withZone(now[freeze] ?? '', 'UTC')} onChange={(e) => setFrozen(e.currentTarget.value)} spellCheck={false}
           />
         </Stack>
       </Fieldset>
@@ -153,7 +153,7 @@ function Fields({ row, set }: { row: Row; set: (to: Row | undefined) => void }) 
     <Group gap="xs" align="flex-end">
       <TextInput label="Days" style={{ flex: '1 1 10rem' }} value={row.days} onChange={(e) => set({ ...row, days: e.currentTarget.value })} spellCheck={false} autoCapitalize="none" />
       <TextInput label="Hours" w={120} value={row.hours} onChange={(e) => set({ ...row, hours: e.currentTarget.value })} spellCheck={false} autoCapitalize="none" />
-      <Autocomplete label="Time zone" style={{ flex: '1 1 10rem' }} placeholder="UTC" data={zones} limit={8} value={row.zone} onChange={(zone) => set({ ...row, zone })} spellCheck={false} />
+      <Autocomplete label="Time zone" style={{ flex: '1 1 10rem' }} placeholder={browserZone} data={zones} limit={8} value={row.zone} onChange={(zone) => set({ ...row, zone })} spellCheck={false} />
       <ActionIcon variant="default" size="input-xs" aria-label="Remove this window" onClick={() => set(undefined)}><IconTrash size={15} /></ActionIcon>
     </Group>
   );

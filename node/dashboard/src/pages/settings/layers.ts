@@ -1,5 +1,6 @@
 import type { Selector, SettingExplained, Settings, SettingSpec, SettingValue } from '../../api/types';
 import { shellQuote } from '../../ui/format';
+import { withZone } from '../../ui/window';
 
 /** A layer is where a value is set: "cluster", "region:eu", "label:site=berlin", "agent:kiosk-17" or "node:eu1". */
 export const cluster = 'cluster';
@@ -52,6 +53,9 @@ export const windows = 'maintenance.windows';
 
 /** freeze is the one setting whose values add up. A value that names no day drops those of less specific layers. */
 export const freeze = 'maintenance.freeze';
+
+/** zoned adds a zone to the value of a setting that has times, wherever that names none. */
+export const zoned = (key: string, value: string, zone: string) => (key === windows || key === freeze || key.endsWith('.schedule') ? withZone(value, zone) : value);
 
 export const namesNoDay = (value: string) => /^[;\s]*$/.test(value);
 

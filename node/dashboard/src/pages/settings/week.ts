@@ -1,5 +1,6 @@
 import type { Window } from '../../api/types';
 import { browserZone } from '../../ui/format';
+import { splitRates } from '../../ui/window';
 
 // A schedule of caps as people paint it: whole hours of a week in one zone.
 
@@ -23,13 +24,8 @@ export const rateOf = (text: string, way: 'down' | 'up') => new RegExp(`(?:^| )$
 /** isRate tells what the cluster takes for a rate. */
 export const isRate = (text: string) => /^(?:unlimited|\d+(?:\.\d+)? ?[kKmMgG]?(?:bit(?:\/s)?|bps|i?B\/s))$/.test(text.trim());
 
-const namedRate = /\S+=(?:[\d.,]+ +(?=[kmg]i?b))?\S+/gi;
-
 /** splitSchedule separates the window of each part of a schedule from its rates. */
-export const splitSchedule = (text: string) => text.split(';').filter((part) => part.trim() !== '').map((part) => ({
-  window: part.replace(namedRate, '').trim(),
-  rates: (part.match(namedRate) ?? []).map((rate) => rate.replaceAll(' ', '')).join(' '),
-}));
+export const splitSchedule = (text: string) => text.split(';').filter((part) => part.trim() !== '').map(splitRates);
 
 /** weekOf draws a schedule whose windows the node has read. It gives up on one that whole hours of a week in one zone cannot show. */
 export function weekOf(text: string, windows: Window[]): Week | undefined {
