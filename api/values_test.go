@@ -81,6 +81,29 @@ func TestAmbiguousValuesNameBothReadings(t *testing.T) {
 	require.ErrorContains(t, err, "2026-01-02, or 2026-02-01")
 }
 
+func TestZeroIsRefusedButMayBeStored(t *testing.T) {
+	for _, spec := range SettingSpecs {
+		var zeros, others []string
+		switch {
+		case spec.Type == SettingRate:
+			zeros, others = []string{"0", " 0/S"}, []string{"unlimited", "No limit", "0.5mbit", "100kbit"}
+		case spec.Key == SettingSiteMonthlyLimit:
+			zeros, others = []string{"0", "0B", "0 GB/month", "0,0MB"}, []string{"unlimited", "0.5GB"}
+		case spec.Unit == unitOfSchedule:
+			zeros, others = []string{"08:00-18:00 up=0", "08:00-18:00 down=0;1am-2am up=1mbit"}, []string{"00:00-10:00 down=unlimited up=100 kbit"}
+		default:
+			others = []string{"0"}
+		}
+		for _, zero := range zeros {
+			require.ErrorContains(t, spec.RefuseZero(zero), "of 0", spec.Key)
+			require.NoError(t, CheckSetting(spec.Key, zero), spec.Key)
+		}
+		for _, other := range others {
+			require.NoError(t, spec.RefuseZero(other), spec.Key)
+		}
+	}
+}
+
 func TestParseTime(t *testing.T) {
 	now := time.Date(2026, 3, 4, 10, 0, 0, 0, time.UTC)
 	for typed, want := range map[string]string{

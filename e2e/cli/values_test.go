@@ -53,3 +53,15 @@ func TestTimesAreInTheAdminsZone(t *testing.T) {
 		require.False(t, lists(soon), listing)
 	}
 }
+
+// A rate of 0 in a configuration file, or in the unit of an agent that has enrolled, was valid when it was written.
+func TestInstalledZeroStopsNoAgent(t *testing.T) {
+	t.Parallel()
+	m := harness.NewMesh(t)
+	n1 := m.Found()
+	config := m.Path("agent.yaml")
+	require.NoError(t, os.WriteFile(config, []byte("download-limit: 0"), 0o600))
+	m.Agent("a1", "eu", n1, "--config", config).Stop()
+	m.Agent("a1", "eu", n1, "--upload-limit", "0")
+	m.AwaitIdle(1)
+}

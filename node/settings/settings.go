@@ -100,6 +100,9 @@ func (st *Settings) Change(r *http.Request, req api.SettingsChange) (any, error)
 	if err := req.Validate(); err != nil {
 		return nil, err
 	}
+	if err := refuseZeros(req); err != nil {
+		return nil, err
+	}
 	if err := web.IfMatch(r, &req.IfVersion); err != nil {
 		return nil, err
 	}
@@ -118,6 +121,17 @@ func (st *Settings) Change(r *http.Request, req api.SettingsChange) (any, error)
 	web.Warn(r.Context(), st.taken(before, req.Layer)...)
 	web.Warn(r.Context(), st.unknown(r.Context(), req.Layer)...)
 	return st.Show(r)
+}
+
+// refuseZeros is no part of Validate, because all nodes must agree on which entries of the log are valid.
+func refuseZeros(c api.SettingsChange) error {
+	for key, value := range c.Values {
+		spec, _ := api.Spec(key)
+		if err := spec.RefuseZero(value); err != nil && !spec.IsNoDataCap(value) {
+			return err
+		}
+	}
+	return nil
 }
 
 // misleading returns a warning for each value that may not do what its author expects.

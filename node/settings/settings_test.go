@@ -112,17 +112,20 @@ func TestHistoryAndUndo(t *testing.T) {
 	require.Equal(t, api.CodeConflict, api.CodeOf(undo()), "the value has changed since")
 }
 
-func TestZeroRateWarns(t *testing.T) {
-	r, client := serve(t)
-	var warnings []string
-	client.OnWarning = func(text string) { warnings = append(warnings, text) }
-	require.NoError(t, client.Do(t.Context(), http.MethodPatch, "/v1/settings", api.SettingsChange{Values: map[api.SettingKey]string{
-		api.SettingAgentDownload: "0", api.SettingAgentSchedule: "daily 08:00-18:00 up=0",
+func TestZeroIsRefused(t *testing.T) {
+	_, client := serve(t)
+	set := func(values map[api.SettingKey]string) error {
+		return client.Do(t.Context(), http.MethodPatch, "/v1/settings", api.SettingsChange{Values: values}, nil)
+	}
+	for key, zero := range map[api.SettingKey]string{
+		api.SettingAgentDownload: "0", api.SettingAgentSchedule: "daily 08:00-18:00 up=0", api.SettingSiteMonthlyLimit: "0GB",
+	} {
+		require.ErrorContains(t, set(map[api.SettingKey]string{key: zero}), "of 0")
+	}
+	require.NoError(t, set(map[api.SettingKey]string{
 		api.SettingAgentUpload: "0.5mbit", api.SettingNodeUpload: "unlimited", api.SettingSeedRatio: "0",
-	}}, nil))
-	require.Len(t, warnings, 2)
-	require.Contains(t, warnings[0], "write unlimited")
-	require.Equal(t, api.Unlimited, r.State().Settings().Rate(api.SettingAgentDownload))
+		api.SettingSiteMonthlyLimit: "0B", // what the command line sends for unlimited
+	}))
 }
 
 func TestExplainAddsUpFreezes(t *testing.T) {

@@ -33,6 +33,7 @@ const valuesHelp = `Flags and settings take the same forms everywhere.
 A time, window, freeze or schedule without a zone is in this computer's time zone, or in that
 of the variable TZ, and is stored with it. In a window or freeze, local is each machine's own zone.
 Listings print UTC or name their zone.
+A rate or a monthly data cap of 0 is refused: write unlimited for no limit.
 An ambiguous value, such as 8M or 1,500MB, is refused, and the error names both meanings.
 A point is a decimal point: 1.500MB is 1.5MB, and gets a warning.`
 

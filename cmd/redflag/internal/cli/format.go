@@ -84,13 +84,13 @@ func Percent(part, all int64) string {
 // SettingText renders the stored value of a setting as people write it, without rounding: "90d" for
 // "2160h", and "2GB" for "2000000000B". A window without a zone gets UTC, because typed again it would mean other hours.
 func SettingText(key api.SettingKey, value string) string {
-	if key == api.SettingSiteMonthlyLimit && value == "0B" {
+	spec, _ := api.Spec(key)
+	if spec.Type != api.SettingText && spec.RefuseZero(value) != nil {
 		return "unlimited"
 	}
 	if key == api.SettingFreeze && value == api.FreezeExempt {
 		return exempt
 	}
-	spec, _ := api.Spec(key)
 	if d, err := api.ParseDuration(value); spec.Type == api.SettingDuration && err == nil && d > Day && d%Day == 0 {
 		return fmt.Sprintf("%dd", d/Day)
 	}
@@ -111,6 +111,9 @@ const exempt = "exempt"
 func SettingValue(spec api.SettingSpec, typed string) (string, error) {
 	if spec.Key == api.SettingFreeze && strings.EqualFold(strings.TrimSpace(typed), exempt) {
 		return api.FreezeExempt, nil
+	}
+	if err := spec.RefuseZero(typed); err != nil {
+		return "", err
 	}
 	value, err := withOwnZone(typed, spec.WithZone)
 	return spec.Portable(value), err

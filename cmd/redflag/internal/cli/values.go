@@ -108,13 +108,17 @@ func parseDays(text string) (int64, error) {
 	return parseNumber(text)
 }
 
-// RateFlag parses the value of the named flag as a rate.
-func RateFlag(name, value string, warn func(string)) (api.Rate, error) {
+// RateFlag parses the value of the named flag as a rate. It refuses 0, unless the value is stored: then it warns.
+func RateFlag(name, value string, stored bool, warn func(string)) (api.Rate, error) {
 	rate, err := api.ParseRate(value)
 	if err != nil {
 		return 0, Usagef("%s: %w", name, err)
 	}
-	if text := ValueWarning(name, api.SettingRate, value); text != "" {
+	spec := api.SettingSpec{Key: api.SettingKey(name), Type: api.SettingRate}
+	if err := spec.RefuseZero(value); err != nil && !stored {
+		return 0, err
+	}
+	if text := spec.Warning(value); text != "" {
 		warn(text)
 	}
 	return rate, nil

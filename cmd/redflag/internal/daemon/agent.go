@@ -53,10 +53,10 @@ It listens on one port, for swarm peers only.`,
 			cfg.Logger = telemetry.NewLogger("agent", cfg.LogOutput, cfg.Debug)
 			warn := func(text string) { cfg.Logger.Warn("misleading configuration", "warning", text) }
 			outbound.PrepareProxies(warn)
-			if cfg.DownloadLimit, err = cli.RateFlag("--download-limit", down, warn); err != nil {
+			if cfg.DownloadLimit, err = ownLimit(cmd, "download-limit", down, cfg.DataDir, warn); err != nil {
 				return err
 			}
-			if cfg.UploadLimit, err = cli.RateFlag("--upload-limit", up, warn); err != nil {
+			if cfg.UploadLimit, err = ownLimit(cmd, "upload-limit", up, cfg.DataDir, warn); err != nil {
 				return err
 			}
 			if text := cli.ValueWarning("--versions-budget", api.SettingBytes, budget); text != "" {
@@ -125,6 +125,13 @@ It listens on one port, for swarm peers only.`,
 	cmd.AddCommand(newAgentEnrol(), newAgentUninstall(), newAgentRunService())
 	cmd.AddCommand(newAgentProve(), newAgentRunTransaction(), newAgentService(), newAgentLabel(), newAgentStatus(), newAgentHold(), newAgentImport(), newAgentReset(), newAgentPackages(), newAgentImages())
 	return cmd
+}
+
+// ownLimit reads a rate limit of this machine. A 0 that is installed must not keep the agent from starting, and the
+// command line of an agent that has enrolled may be that of a unit.
+func ownLimit(cmd *cobra.Command, flag, value, dataDir string, warn func(string)) (api.Rate, error) {
+	installed := !cli.OnCommandLine(cmd, flag) || isEnrolled(dataDir)
+	return cli.RateFlag("--"+flag, value, installed, warn)
 }
 
 // ownWindows reads --window. A configuration stays in UTC like every stored value, because an agent updates itself

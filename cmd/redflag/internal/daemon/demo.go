@@ -78,9 +78,9 @@ and, with --chaos, that the leader and an agent were killed during the first rol
 }
 
 func runDemo(cmd *cobra.Command, o demoFlags) (err error) {
-	limit, err := api.ParseRate(o.Limit)
+	limit, err := cli.RateFlag("--limit", o.Limit, false, func(text string) { cli.PrintWarning(cmd, text) })
 	if err != nil {
-		return cli.Usagef("--limit: %w", err)
+		return err
 	}
 	o.Limit = limit.String()
 	if o.Exe, err = os.Executable(); err != nil {

@@ -47,7 +47,7 @@ func joinCluster(cmd *cobra.Command, cfg node.Config) error {
 	return nil
 }
 
-// isEnrolled reports whether a data directory has the identity of a node, even a damaged one.
+// isEnrolled reports whether a data directory has the identity of a node or an agent, even a damaged one.
 func isEnrolled(dataDir string) bool {
 	_, err := pki.LoadCredentials(filepath.Join(dataDir, "identity"))
 	return !errors.Is(err, pki.ErrNotEnrolled)

@@ -62,7 +62,7 @@ func (m *meteredStep) ask(ctx context.Context, s *setup) error {
 		s.sayf("These sites or machines report a metered link: %s", someOf(metered))
 	}
 	return s.ask(ctx, question{
-		intro: "A data cap covers a whole site: the machines that share a link. To remove a cap, enter SITE=0.",
+		intro: "A data cap covers a whole site: the machines that share a link. To remove a cap, enter SITE=unlimited.",
 		text:  "Monthly data caps for metered sites, such as " + example + "=2GB?",
 		flag:  "metered", given: strings.Join(m.given, ","), fallback: fallback,
 		take: func(answer string) error { return m.take(ctx, s, answer) },
@@ -86,11 +86,11 @@ func (m *meteredStep) take(ctx context.Context, s *setup, answer string) error {
 		return nil
 	}
 	answer = looseDataCap.ReplaceAllString(strings.ReplaceAll(answer, " = ", "="), "=$1$2")
+	spec, _ := api.Spec(api.SettingSiteMonthlyLimit)
 	for _, item := range itemsOf(answer) {
 		name, size, _ := strings.Cut(item, "=")
-		_, err := api.ParseBytes(size)
-		if err != nil || name == "" || api.BareSizeWarning(name, size) != "" {
-			return api.Errorf(api.CodeInvalid, "%.80q is not a data cap", item).WithHint("write SITE=2GB, or SITE=0 to remove a site's data cap")
+		if api.CheckSetting(spec.Key, size) != nil || spec.RefuseZero(size) != nil || name == "" || api.BareSizeWarning(name, size) != "" {
+			return api.Errorf(api.CodeInvalid, "%.80q is not a data cap", item).WithHint("write SITE=2GB, or SITE=unlimited to remove a site's data cap")
 		}
 		name = m.knownName(s, name)
 		layers, err := s.siteLayers(ctx, name)

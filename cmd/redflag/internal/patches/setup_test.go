@@ -85,6 +85,7 @@ func TestSetupChangesNothingAfterABadAnswer(t *testing.T) {
 		"\nlocked\n":                 "may not patch",
 		"\n\nsometimes\n":            "not understood",
 		"\n\n\nship=2\n":             "not a data cap",
+		"\n\n\nship=0\n": "not a data cap",
 		"\n\n\n\nme\n":               "not a mail address",
 		"\n\n\n\nme@example.org\n\n": "address of a mail server",
 	} {
@@ -92,6 +93,12 @@ func TestSetupChangesNothingAfterABadAnswer(t *testing.T) {
 		require.ErrorContains(t, s.run(t.Context(), append(clusterSteps(), &mailStep{})), want)
 		require.Empty(t, sent())
 	}
+}
+
+func TestSetupRemovesADataCap(t *testing.T) {
+	s, sent := testSetup(t, "ship=unlimited\n")
+	require.NoError(t, s.run(t.Context(), []setupStep{&meteredStep{}}))
+	require.Contains(t, sent(), `"site.monthly_limit":"0B"`)
 }
 
 func TestRepeatedSetupKeepsWhatIsSet(t *testing.T) {

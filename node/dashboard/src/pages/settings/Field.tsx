@@ -8,9 +8,16 @@ import { PaintButton } from './Painter';
 
 const examples: Record<string, string> = { rate: '8mbit, or unlimited', duration: '30s, 5m, 1h', bytes: '500MB' };
 
+/** isNoCap matches the form in which nodes store a data cap of unlimited. It is the only zero that they accept. */
+const isNoCap = (spec: SettingSpec, value: string) => spec.key === 'site.monthly_limit' && value === '0B';
+
+/** meant returns what to send for a typed text. A typed 0B becomes a zero that the node refuses like any other. */
+const meant = (spec: SettingSpec, text: string) => (isNoCap(spec, text) ? '0' : zoned(spec.key, text, browserZone));
+
 /** written returns a value as a person would type it: 90d for 2160h, and sizes in the unit of all pages. */
 export function written(spec: SettingSpec, value: string, round = Math.round): string {
   if (spec.key === freeze && value !== '' && namesNoDay(value)) return 'exempt';
+  if (isNoCap(spec, value)) return 'unlimited';
   const hours = spec.type === 'duration' ? Number(/^(\d+)h$/.exec(value)?.[1]) : 0;
   return hours > 24 && hours % 24 === 0 ? `${hours / 24}d` : compactSizes(zoned(spec.key, value, 'UTC'), round);
 }
@@ -30,7 +37,7 @@ export function Field({ spec, now, changed, shown, change, disabled }: {
     <>
       <TextInput
         aria-label={spec.key} value={typed ?? written(spec, shown)} placeholder={commonSettings[spec.key]?.example ?? examples[spec.type] ?? ''} spellCheck={false} w={260} maw="100%" title={written(spec, shown)}
-        onChange={(e) => { setTyped(e.currentTarget.value); set(zoned(spec.key, e.currentTarget.value, browserZone)); }} onBlur={() => setTyped(undefined)} styles={{ input: { fontFamily: 'var(--mantine-font-family-monospace)' } }}
+        onChange={(e) => { setTyped(e.currentTarget.value); set(meant(spec, e.currentTarget.value)); }} onBlur={() => setTyped(undefined)} styles={{ input: { fontFamily: 'var(--mantine-font-family-monospace)' } }}
       />
       {spec.key.endsWith('.schedule') && <PaintButton name={spec.key} value={shown} take={(v) => change(v === now ? undefined : v)} />}
     </>
