@@ -26,6 +26,8 @@ const (
 	ReasonAgentCloned Reason = "agent_cloned"
 	// ReasonNoBackup means that no backup of the cluster has been made.
 	ReasonNoBackup Reason = "no_backup"
+	// ReasonNoNotifier means that no notifier has reported to the cluster.
+	ReasonNoNotifier Reason = "no_notifier"
 )
 
 // WithReason returns a copy of e that has a reason.

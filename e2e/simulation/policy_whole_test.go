@@ -33,6 +33,7 @@ func TestPausedPolicyMakesUpForItsDate(t *testing.T) {
 		r.person("rollout", "create", "--kind", "scan", "--to", "all", "--watch")
 		r.createsNothing("the patch day 2035-01-02 waits")
 		_, status, _ := r.Type("status")
+		require.Contains(t, status, "no notifier runs")
 		require.Contains(t, status, "since 2035-01-01 (stocktaking)")
 		require.Contains(t, r.person("upcoming"), "since 2035-01-01 (stocktaking)")
 		require.Contains(t, r.person("agents", "show", "shop-1"), "its policy daily is paused")

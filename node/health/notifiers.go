@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/node/events"
 )
@@ -14,7 +15,7 @@ func checkNotifiers(mon *Monitor, v *healthView) Finding {
 	st := mon.replica.State()
 	watched := events.WatchedNotifiers(st)
 	if len(watched) == 0 {
-		return OK("no redflag notify has reported to this cluster")
+		return OK("no redflag notify has reported to this cluster").withReason(api.ReasonNoNotifier)
 	}
 	var problems []Finding
 	for _, e := range events.SilentNotifiers(st, v.now) {

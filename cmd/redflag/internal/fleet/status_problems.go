@@ -35,6 +35,11 @@ func (s *fleetStatus) findProblems() {
 	if s.worstCheck("backup").Reason == api.ReasonNoBackup {
 		s.addProblem("the cluster has no backup", "on the server: sudo redflag backup /var/backups/redflag.backup")
 	}
+	patchesItself := s.Upcoming != nil && len(s.Upcoming.Policies) > 0
+	if patchesItself && s.worstCheck("notifiers").Reason == api.ReasonNoNotifier {
+		s.addProblem("nobody is told when patching fails, because no notifier runs",
+			"to get mail: redflag patches setup --mail ADDRESS; if another monitor watches the fleet: redflag settings set "+string(api.HealthSwitch("notifiers"))+"=false")
+	}
 }
 
 // addChecks adds the health checks with a status. It leaves out what an event or another node has said.

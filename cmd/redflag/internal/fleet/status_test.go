@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"testing"
 	"time"
 
@@ -27,6 +28,8 @@ func TestStatusNamesEachProblemOnce(t *testing.T) {
 		return api.AgentSummary{Agents: 2, Online: 2, Conditions: []api.ConditionGroup{group}}
 	}
 	stopped := api.Upcoming{Later: 1, Stopped: []api.UpcomingChange{{Rollout: "r-1", Wait: &api.Wait{Reason: "paused"}}}}
+	noBackup := []api.Health{{Checks: []api.Check{{Name: "backup", Status: api.StatusOK, Reason: api.ReasonNoBackup}}}}
+	noNotifier := []api.Health{{Checks: []api.Check{{Name: "notifiers", Status: api.StatusOK, Reason: api.ReasonNoNotifier}}}}
 	for want, changed := range map[string]answers{
 		"":                           nil,
 		"no machine":                 {"/v1/agent-counts": api.AgentSummary{}},
@@ -36,7 +39,9 @@ func TestStatusNamesEachProblemOnce(t *testing.T) {
 		"till-1, till-2: overdue":    {"/v1/agent-counts": having(api.ConditionOverdue, 2)},
 		"till-1: of a later version": {"/v1/agent-counts": having("of_a_later_version", 1)},
 		"r-1 waits: paused":          {"/v1/upcoming": stopped},
-		"has no backup":              {"/v1/cluster/health": []api.Health{{Checks: []api.Check{{Name: "backup", Status: api.StatusOK, Reason: api.ReasonNoBackup}}}}},
+		"has no backup":              {"/v1/cluster/health": noBackup},
+		"no notifier runs": {"/v1/cluster/health": noNotifier},
+		"the cluster has no backup": {"/v1/upcoming": api.Upcoming{}, "/v1/cluster/health": slices.Concat(noNotifier, noBackup)}, // no policy needs a notifier
 		"no leader":                  {"/v1/cluster/health": checked("raft", api.StatusCritical, "no leader")},
 		"halted [events 2, 1]": {"/v1/events": api.EventList{Items: []api.FleetEvent{
 			{ID: 1, Incident: "a", Secondary: true, Summary: "blocked"}, {ID: 2, Incident: "a", Summary: "halted"},
