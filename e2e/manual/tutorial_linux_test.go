@@ -70,7 +70,7 @@ func followsTheTutorial(r *reader) {
 	you.inTerminal(p.take(),
 		answer{prompt: "Fetch packages from?"},
 		answer{prompt: "Which archive may"},
-		answer{prompt: "Which machine is the canary?"},
+		answer{prompt: "updates first? [auto] ", text: "till-1"},
 		answer{prompt: "When may the others"},
 		answer{prompt: "Monthly data caps"},
 		answer{prompt: "Patch day, such as"},

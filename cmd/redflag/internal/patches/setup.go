@@ -58,6 +58,8 @@ type setup struct {
 	zone     string           // of this computer
 	stage    stage
 	applying bool // the questions are over
+	// canaryWaits says that the canary has the maintenance window of the other machines.
+	canaryWaits bool
 	// standby is nil unless the step for mail has prepared one.
 	standby *preparedStandby
 }
@@ -108,7 +110,7 @@ func newPatchesSetup() *cobra.Command {
 	for _, step := range steps {
 		step.flags(f)
 	}
-	f.BoolVar(&start, "start", true, "enable the timer, whose first run patches the canary at once")
+	f.BoolVar(&start, "start", true, "enable the timer, whose first run does not wait for patch day")
 	f.BoolVar(&s.yes, "yes", false, "take the default for each question that no flag answers")
 	f.StringVar(&out, "out", "", "write the files of the timer and the notifier to this directory, so that you can install them on another computer")
 	f.String("keys", keys.DefaultDir(), "directory of the signing keys")

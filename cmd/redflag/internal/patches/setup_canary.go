@@ -23,23 +23,45 @@ const (
 // recentPoll is the age of a poll up to which a machine is suggested as the canary.
 const recentPoll = 10 * time.Minute
 
-// canaryStep chooses the machines that get updates first, at any time of day.
-type canaryStep struct{ given, chosen []string }
+// anyCanary is the answer that leaves the choice to the setup.
+const anyCanary = "auto"
+
+// canaryStep chooses the machines that get updates first. Only a person who names them lets them change at any time of day.
+type canaryStep struct {
+	given, chosen []string
+	named         bool
+}
 
 func (c *canaryStep) flags(f *pflag.FlagSet) {
-	f.StringSliceVar(&c.given, "canary", nil, "machines that get updates first, and may reboot at any time (default: the machines with the label ring=canary, or else one machine that is online)")
+	f.StringSliceVar(&c.given, "canary", nil, "machines that get updates first, and may reboot at any time (default: the machines with the label ring=canary, or else one that is online; these keep their maintenance window)")
 }
 
 func (c *canaryStep) ask(ctx context.Context, s *setup) error {
+	suggested := defaultCanaries(s.agents)
+	hasOwnWindow := s.setting(labelLayer(ringLabel, canaryRing), api.SettingWindows) != ""
+	intro := "A machine that you name, such as " + s.agents[0].ID + ", may install and reboot at any time."
+	fallback := none
+	switch {
+	case hasOwnWindow && !slices.ContainsFunc(s.agents, func(a api.Agent) bool { return isCanary(&a) }):
+		suggested = nil // with the label, a machine would get the window of earlier canaries
+	case hasOwnWindow:
+		fallback = answerOf(suggested)
+	case len(suggested) > 0:
+		fallback = anyCanary
+		intro += " With " + anyCanary + ", the setup takes " + someOf(suggested) + ", and the maintenance window applies."
+	}
 	return s.ask(ctx, question{
-		intro: "Name one or more machines, such as " + s.agents[0].ID + ".",
-		text:  "Which machine is the canary? It gets updates first, and may reboot at any time.",
-		flag:  "canary", given: strings.Join(c.given, ","), fallback: answerOf(defaultCanaries(s.agents)),
+		intro: intro, text: "Which machine is the canary, and gets updates first?",
+		flag: "canary", given: strings.Join(c.given, ","), fallback: fallback,
 		take: func(answer string) error {
-			c.chosen = itemsOf(answer)
+			c.chosen, c.named = suggested, !isOneOf(answer, anyCanary)
+			if c.named {
+				c.chosen = itemsOf(answer)
+			}
 			for i, name := range c.chosen {
 				c.chosen[i] = s.machineID(name)
 			}
+			s.canaryWaits = !c.named && !hasOwnWindow
 			return checkCanaries(c.chosen, s.agents)
 		},
 	})
@@ -84,7 +106,7 @@ func defaultCanaries(agents []api.Agent) (ids []string) {
 }
 
 func checkCanaries(ids []string, agents []api.Agent) error {
-	const hint = "name a machine that redflag agents lists"
+	const hint = "name a machine that redflag agents lists, in a script with --canary"
 	if len(ids) == 0 {
 		return api.Errorf(api.CodeInvalid, "the policy needs a canary, a machine that gets updates first").WithHint(hint)
 	}
@@ -118,7 +140,13 @@ func (c *canaryStep) apply(ctx context.Context, s *setup) error {
 		}
 		s.sayf("%s %s the label %s=%s", a.ID, result, ringLabel, canaryRing)
 	}
-	return s.setIfUnset(ctx, labelLayer(ringLabel, canaryRing), api.SettingWindows, "daily 00:00-24:00")
+	if c.named {
+		return s.setIfUnset(ctx, labelLayer(ringLabel, canaryRing), api.SettingWindows, "daily 00:00-24:00")
+	}
+	if s.canaryWaits {
+		s.sayf("You have named no canary, so updates wait for the maintenance window on %s too. To lift that, repeat the setup with --canary %s", someOf(c.chosen), answerOf(c.chosen))
+	}
+	return nil
 }
 
 func (s *setup) label(ctx context.Context, id string, change api.LabelRequest) error {

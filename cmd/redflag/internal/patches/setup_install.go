@@ -76,8 +76,12 @@ func (s *setup) installTimer(ctx context.Context, start bool) error {
 		return nil
 	}
 	if start && !s.cmd.Flags().Changed("start") {
+		when := "at once"
+		if s.canaryWaits {
+			when = "in its next maintenance window"
+		}
 		err := s.ask(ctx, question{
-			text: "Start now? The canary installs what is due at once, and may reboot.", flag: "start", fallback: "yes",
+			text: "Start now? The canary installs what is due " + when + ", and may reboot.", flag: "start", fallback: "yes",
 			take: func(answer string) error {
 				start = answer == "yes"
 				return nil

@@ -113,6 +113,33 @@ func TestRepeatedSetupKeepsWhatIsSet(t *testing.T) {
 	require.Empty(t, sent())
 }
 
+func TestOnlyANamedCanaryLosesItsWindow(t *testing.T) {
+	const allDay = "00:00-24:00"
+	run := func(typed string, prepare func(*setup)) (string, error) {
+		s, sent := testSetup(t, typed)
+		s.yes = typed == ""
+		prepare(s)
+		err := s.run(t.Context(), []setupStep{&canaryStep{}})
+		return sent(), err
+	}
+	for typed, opens := range map[string]bool{"": false, "\n": false, "yes\n": false, "till\n": true} {
+		changes, err := run(typed, func(*setup) {})
+		require.NoError(t, err)
+		require.Contains(t, changes, "/v1/agents/till/labels")
+		require.Equal(t, opens, strings.Contains(changes, allDay), typed)
+	}
+
+	changes, err := run("", func(s *setup) { s.agents[3].Labels[ringLabel] = canaryRing })
+	require.NoError(t, err)
+	require.Empty(t, changes, "a second setup does not take the label of the first for a choice")
+
+	changes, err = run("", func(s *setup) {
+		s.settings.Layers = []api.SettingValue{{Layer: labelLayer(ringLabel, canaryRing), Key: api.SettingWindows, Value: "daily " + allDay}}
+	})
+	require.ErrorContains(t, err, "needs a canary", "no machine inherits the window of a canary that is gone")
+	require.Empty(t, changes)
+}
+
 func TestUnattendedSetupOpensNoPrivateAddress(t *testing.T) {
 	s, _ := testSetup(t, "")
 	s.yes = true

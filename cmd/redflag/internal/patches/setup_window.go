@@ -17,7 +17,7 @@ const windowHours = "02:00-05:00"
 type windowStep struct{ given, chosen string }
 
 func (w *windowStep) flags(f *pflag.FlagSet) {
-	f.StringVar(&w.given, "window", "", "when machines other than the canary may install and reboot (default: daily 02:00-05:00 in your time zone; if some machines are in other time zones, each machine uses its local time)")
+	f.StringVar(&w.given, "window", "", "when machines other than a named canary may install and reboot (default: daily 02:00-05:00 in your time zone; if some machines are in other time zones, each machine uses its local time)")
 }
 
 func (w *windowStep) ask(ctx context.Context, s *setup) error {
