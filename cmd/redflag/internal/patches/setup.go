@@ -15,7 +15,7 @@ import (
 	"redflag/cmd/redflag/internal/keys"
 )
 
-const setupLong = `Make the enrolled machines patch themselves: a canary first, the others at night, every month.
+const setupLong = `Make the enrolled machines patch themselves: a canary first, the others at night, every week.
 
 Run this on your own computer, without sudo. It asks for the repositories, an archive of old
 versions, the canary, the maintenance window, metered sites, the patch day and your mail address.
@@ -58,6 +58,8 @@ type setup struct {
 	zone     string           // of this computer
 	stage    stage
 	applying bool // the questions are over
+	// metered says that a site has a data cap after this setup, or that a machine reports a metered link.
+	metered bool
 	// canaryWaits says that the canary has the maintenance window of the other machines.
 	canaryWaits bool
 	// standby is nil unless the step for mail has prepared one.

@@ -245,9 +245,6 @@ func isAboutLogin(err error) bool {
 }
 
 func (m *mailStep) apply(ctx context.Context, s *setup) error {
-	if err := s.setIfUnset(ctx, clusterLayer, api.SettingSecurityAfter, "40d"); err != nil {
-		return err
-	}
 	usual := installedAt[stagedNotifyCredential]
 	// Such a file has only offered the defaults. Without a credential, it would make install.sh fail.
 	isAdopted := !s.stage.local && m.current.text("credential") == usual && !s.stage.has(stagedNotifyCredential)

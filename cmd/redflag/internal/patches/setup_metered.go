@@ -3,6 +3,7 @@ package patches
 import (
 	"cmp"
 	"context"
+	"maps"
 	"net/url"
 	"regexp"
 	"slices"
@@ -25,6 +26,8 @@ type meteredStep struct {
 	given    []string
 	sites    []api.Site
 	dataCaps []dataCap
+	// capped says by name whether a site has a data cap once the answer is applied.
+	capped map[string]bool
 	// apart are the machines that have a link of their own, and become a site of their own.
 	apart []string
 }
@@ -61,12 +64,14 @@ func (m *meteredStep) ask(ctx context.Context, s *setup) error {
 		example = metered[0]
 		s.sayf("These sites or machines report a metered link: %s", someOf(metered))
 	}
-	return s.ask(ctx, question{
+	err = s.ask(ctx, question{
 		intro: "A data cap covers a whole site: the machines that share a link. To remove a cap, enter SITE=unlimited.",
 		text:  "Monthly data caps for metered sites, such as " + example + "=2GB?",
 		flag:  "metered", given: strings.Join(m.given, ","), fallback: fallback,
 		take: func(answer string) error { return m.take(ctx, s, answer) },
 	})
+	s.metered = len(metered) > 0 || slices.Contains(slices.Collect(maps.Values(m.capped)), true)
+	return err
 }
 
 func siteOf(a api.Agent) string { return cmp.Or(a.Labels[siteLabel], a.ID) }
@@ -82,6 +87,10 @@ func isUnmetered(a api.Agent) bool {
 func (m *meteredStep) take(ctx context.Context, s *setup, answer string) error {
 	m.dataCaps = nil
 	m.apart = nil
+	m.capped = map[string]bool{}
+	for _, site := range m.sites {
+		m.capped[site.Name] = site.MonthlyLimit > 0
+	}
 	if isOneOf(answer, "keep") {
 		return nil
 	}
@@ -93,6 +102,7 @@ func (m *meteredStep) take(ctx context.Context, s *setup, answer string) error {
 			return api.Errorf(api.CodeInvalid, "%.80q is not a data cap", item).WithHint("write SITE=2GB, or SITE=unlimited to remove a site's data cap")
 		}
 		name = m.knownName(s, name)
+		m.capped[name] = !spec.IsNoDataCap(spec.Portable(size))
 		layers, err := s.siteLayers(ctx, name)
 		if err != nil {
 			return err

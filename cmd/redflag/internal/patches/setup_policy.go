@@ -3,6 +3,7 @@ package patches
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -11,6 +12,7 @@ import (
 
 	"redflag/api"
 	"redflag/cmd/redflag/internal/artifacts"
+	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/keys"
 	"redflag/policy"
 	"redflag/publish/ceremony"
@@ -19,12 +21,19 @@ import (
 // patchHours are the hours of a patch day for which the operator names none.
 const patchHours = "06:00-09:00"
 
+// The patch days that the setup offers. With the monthly one, a metered link carries only the last of a month's versions.
+const (
+	weeklyDay  = "tuesday"
+	monthlyDay = "second tuesday"
+)
+
 // defaultSoak is how long the canary is watched unless the operator says otherwise.
 const defaultSoak = 30 * time.Minute
 
 // policyStep writes the policy, and gives its timer a key and a credential.
 type policyStep struct {
 	given  string
+	when   api.Window
 	soak   time.Duration
 	values map[string]any // to write; all else in an existing policy stays
 	keys   *ceremony.Keys
@@ -34,7 +43,7 @@ type policyStep struct {
 }
 
 func (p *policyStep) flags(f *pflag.FlagSet) {
-	f.StringVar(&p.given, "when", "", "the patch day (default: second tuesday "+patchHours+" in your time zone)")
+	f.StringVar(&p.given, "when", "", "the patch day (default: every "+weeklyDay+", or with metered sites the "+monthlyDay+" of the month, "+patchHours+" in your time zone)")
 	f.DurationVar(&p.soak, "soak", defaultSoak, "how long the canary must stay healthy before the other machines get the updates")
 }
 
@@ -53,6 +62,10 @@ func (p *policyStep) ask(ctx context.Context, s *setup) error {
 	if err := p.findPolicies(ctx, s); err != nil {
 		return err
 	}
+	return p.askPatchDay(ctx, s)
+}
+
+func (p *policyStep) askPatchDay(ctx context.Context, s *setup) error {
 	current := s.policy.values
 	p.values = map[string]any{}
 	if len(current) == 0 {
@@ -65,9 +78,15 @@ func (p *policyStep) ask(ctx context.Context, s *setup) error {
 	if len(current) == 0 || s.cmd.Flags().Changed("soak") {
 		p.values["soak"] = api.Duration(p.soak).String()
 	}
-	fallback := cmp.Or(policy.WhenWithZone(current.text("when"), p.zoneOfFile(s)), "second tuesday "+patchHours+" "+s.zone)
+	intro := "On patch day the updates are chosen, and the canary installs them. The other machines install them in their next maintenance window."
+	day := weeklyDay
+	if s.metered && current.text("when") == "" {
+		day = monthlyDay
+		intro += " The default is once a month, to save data at your metered sites; with " + weeklyDay + "s, fixes arrive weeks sooner."
+	}
+	fallback := cmp.Or(policy.WhenWithZone(current.text("when"), p.zoneOfFile(s)), day+" "+patchHours+" "+s.zone)
 	return s.ask(ctx, question{
-		intro: "On patch day the updates are chosen, and the canary installs them. The other machines install them in their next maintenance window.",
+		intro: intro,
 		text:  "Patch day, such as 2nd tuesday or fridays?", flag: "when", given: p.given, fallback: fallback,
 		take: func(answer string) (err error) {
 			if answer != fallback {
@@ -77,7 +96,7 @@ func (p *policyStep) ask(ctx context.Context, s *setup) error {
 				}
 			}
 			p.values["when"] = answer
-			if _, err := policy.ParseWhen(answer); err != nil {
+			if p.when, err = policy.ParseWhen(answer); err != nil {
 				return err
 			}
 			s.echoWindows(answer)
@@ -127,7 +146,30 @@ func (p *policyStep) write(s *setup) error {
 	return s.stage.writeConfig(s.policy.staged(), p.values)
 }
 
+// overdueAfter returns how long an update may be missing: it can just miss a patch day, and then waits for a window.
+func overdueAfter(when api.Window) time.Duration {
+	if when.Week != 0 {
+		return 40 * cli.Day
+	}
+	return 10 * cli.Day
+}
+
+// setOverdue makes the alarm about missing updates follow the patch day, unless the operator has set a limit of their own.
+func (p *policyStep) setOverdue(ctx context.Context, s *setup) error {
+	if stored := s.setting(clusterLayer, api.SettingSecurityAfter); stored != "" {
+		limit, _ := api.ParseDuration(stored) // the cluster has checked it
+		before, err := policy.ParseWhen(s.policy.values.text("when"))
+		if isSetups := err == nil && limit == overdueAfter(before); !isSetups || limit == overdueAfter(p.when) {
+			return nil
+		}
+	}
+	return s.set(ctx, clusterLayer, api.SettingSecurityAfter, fmt.Sprintf("%dd", overdueAfter(p.when)/cli.Day))
+}
+
 func (p *policyStep) apply(ctx context.Context, s *setup) (err error) {
+	if err := p.setOverdue(ctx, s); err != nil { // first, while a repeated setup would still find the earlier patch day
+		return err
+	}
 	if err := p.write(s); err != nil {
 		return err
 	}

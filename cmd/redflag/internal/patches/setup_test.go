@@ -234,6 +234,35 @@ func TestPatchDayGetsHoursAndZone(t *testing.T) {
 	}
 }
 
+func TestPatchDayIsWeeklyUnlessASiteIsMetered(t *testing.T) {
+	for _, c := range []struct{ typed, whenBefore, limitBefore, when, limit string }{
+		{typed: "\n\n", when: "tue", limit: "240h"},
+		{typed: "ship=unlimited\n\n", when: "tue", limit: "240h"},
+		{typed: "ship=2GB\n\n", when: "second tue", limit: "960h"},
+		{typed: "ship=2GB\nfridays\n", when: "fri", limit: "240h"},
+		{typed: "\n\n", whenBefore: "first monday 06:00-09:00", limitBefore: "960h", when: "first mon"},
+		{typed: "\nfridays\n", whenBefore: "first monday", limitBefore: "960h", when: "fri", limit: "240h"},
+		{typed: "\nfridays\n", whenBefore: "first monday", limitBefore: "500h", when: "fri"},
+	} {
+		s, sent := testSetup(t, c.typed)
+		s.policy = &offeredPolicy{values: config{}}
+		if c.whenBefore != "" {
+			s.policy.values["when"] = c.whenBefore
+			s.settings.Layers = []api.SettingValue{{Layer: clusterLayer, Key: api.SettingSecurityAfter, Value: c.limitBefore}}
+		}
+		p := &policyStep{}
+		require.NoError(t, new(meteredStep).ask(t.Context(), s))
+		require.NoError(t, p.askPatchDay(t.Context(), s))
+		require.Equal(t, c.when+" 06:00-09:00 Europe/Berlin", p.when.String())
+		require.NoError(t, p.setOverdue(t.Context(), s))
+		if c.limit == "" {
+			require.Empty(t, sent())
+		} else {
+			require.Contains(t, sent(), `"events.security_after":"`+c.limit+`"`)
+		}
+	}
+}
+
 func TestPolicyTakesRebootInAnyCase(t *testing.T) {
 	s, _ := testSetup(t, "")
 	require.NoError(t, s.stage.writeConfig(stagedPolicy, map[string]any{"when": "daily", "reboot": "Always"}))

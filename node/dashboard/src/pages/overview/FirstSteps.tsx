@@ -59,7 +59,7 @@ function Steps({ agents }: { agents: number }) {
         ))}
         {agents > 0 && (
           <>
-            <Text size="sm">To have the fleet patch itself every month instead, run this on your own computer:</Text>
+            <Text size="sm">To have the fleet patch itself every week instead, run this on your own computer:</Text>
             <Command>redflag patches setup</Command>
           </>
         )}
