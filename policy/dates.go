@@ -19,12 +19,13 @@ const searchDays = 400
 // ParseWhen reads the dates of a policy: a window, or only its days and its zone.
 func ParseWhen(text string) (api.Window, error) { return api.ParseWindow(asWindow(text)) }
 
-// WhenWithZone adds a zone to the dates of a policy, if they name none.
+// WhenWithZone adds a zone to the dates of a policy, if they name none. The result has hours, so that every timer reads it.
 func WhenWithZone(text, zone string) string {
-	if window := asWindow(text); api.WindowsWithZone(window, zone) == window {
-		return text
+	window := asWindow(text)
+	if zoned := api.WindowsWithZone(window, zone); zoned != window {
+		return zoned
 	}
-	return text + " " + zone
+	return text
 }
 
 // asWindow gives the whole day to a text that has days and no hours. It returns any other text unchanged.

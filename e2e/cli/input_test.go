@@ -41,6 +41,7 @@ func TestBadInputOfCommands(t *testing.T) {
 		{"settings set site.monthly_limit=0B", 2, "write unlimited"},
 		{"demo --limit 0", 2, "write unlimited"},
 		{"agent --data-dir " + m.Path("x") + " --upload-limit 0", 2, "write unlimited"},
+		{"agent --data-dir " + m.Path("x") + " --window 02:00-05:00", 2, "names no time zone"},
 		{"settings set nonsense=1", 2, "redflag settings"},
 		{"agents nobody", 3, "redflag agents"},
 		{"rollout show nothing", 3, "redflag rollout list"},

@@ -18,13 +18,7 @@ func TestTimesAreInTheAdminsZone(t *testing.T) {
 	const zone = "America/Los_Angeles"
 	m := harness.NewMesh(t)
 	n1 := m.Found()
-	config := m.Path("agent.yaml")
-	require.NoError(t, os.WriteFile(config, []byte("window: [daily 02:00-05:00]"), 0o600))
-	m.Agent("typed", "eu", n1, "--window", "daily 02:00-05:00")
-	m.Agent("configured", "eu", n1, "--config", config)
-	m.AwaitIdle(2)
-	require.Regexp(t, "05:00 local$", m.AgentView("typed").Presence.Machine.Windows)
-	require.Regexp(t, "05:00 UTC$", m.AgentView("configured").Presence.Machine.Windows)
+	m.Agent("a1", "eu", n1)
 	m.Env = append(m.Env, "TZ="+zone)
 
 	require.Contains(t, m.Run("settings", "set", "maintenance.windows=daily 02:00-05:00"), "window daily 02:00-05:00 "+zone)
@@ -54,14 +48,22 @@ func TestTimesAreInTheAdminsZone(t *testing.T) {
 	}
 }
 
-// A rate of 0 in a configuration file, or in the unit of an agent that has enrolled, was valid when it was written.
-func TestInstalledZeroStopsNoAgent(t *testing.T) {
+// What is in a configuration file, or in the unit of an agent that has enrolled, was valid when it was written.
+func TestInstalledValuesOfAnAgentKeepTheirMeaning(t *testing.T) {
 	t.Parallel()
 	m := harness.NewMesh(t)
 	n1 := m.Found()
 	config := m.Path("agent.yaml")
-	require.NoError(t, os.WriteFile(config, []byte("download-limit: 0"), 0o600))
-	m.Agent("a1", "eu", n1, "--config", config).Stop()
-	m.Agent("a1", "eu", n1, "--upload-limit", "0")
-	m.AwaitIdle(1)
+	require.NoError(t, os.WriteFile(config, []byte("download-limit: 0\nwindow: [daily 02:00-05:00]"), 0o600))
+	reports := func(window string) {
+		m.Eventually("the agent reports "+window, func() bool {
+			seen := m.AgentView("a1").Presence
+			return seen != nil && strings.HasSuffix(seen.Machine.Windows, window)
+		})
+	}
+	first := m.Agent("a1", "eu", n1, "--config", config)
+	reports("02:00-05:00 UTC")
+	first.Stop()
+	m.Agent("a1", "eu", n1, "--upload-limit", "0", "--window", "daily 03:00-06:00")
+	reports("03:00-06:00 UTC")
 }

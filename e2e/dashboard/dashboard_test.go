@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 	"github.com/stretchr/testify/require"
@@ -21,6 +22,7 @@ func TestDashboard(t *testing.T) {
 	m := harness.NewMesh(t)
 	procs := m.Cluster()
 	b := newBrowser(m, chromium, procs["n1"].Runtime.API)
+	call(b, emulation.SetTimezoneOverride, emulation.SetTimezoneOverrideParams{TimezoneID: "UTC"}) // the zone of typed windows
 	b.excuse("status of 404", "status of 401") // parts of the API that are not there yet; a wrong token
 
 	b.signIn(m)
@@ -110,9 +112,9 @@ func (b *browser) installs(m *harness.Mesh) {
 	b.see("the rest")
 	b.excuse("status of 400")
 	b.fill("Maintenance windows", "mon-fri 26:00-04:00"+kb.Enter)
-	b.see(`"mon-fri 26:00-04:00" is not understood`)
+	b.see(`"mon-fri 26:00-04:00 UTC" is not understood`)
 	b.fill("Maintenance windows", kb.Backspace+"mon-wed-fri 22:00-04:00"+kb.Enter)
-	b.see(`"mon-wed-fri 22:00-04:00" is not understood`)
+	b.see(`"mon-wed-fri 22:00-04:00 UTC" is not understood`)
 	b.fill("Maintenance windows", kb.Backspace+"weekdays, Saturday-Sunday 00:00-24:00"+kb.Enter)
 	b.see("within daily 00:00-24:00 UTC: open now")
 	b.see("redflag rollout create app --version 1.0.0 --to region:eu,us --region-order us --success-threshold 100 --max-failure-ratio 10 --window 'daily 00:00-24:00 UTC' --watch")

@@ -156,7 +156,7 @@ func TestFixWaitsForTheCanariesOfAnotherPolicy(t *testing.T) {
 	}
 	fix := []string{"patches", "fix", "libtls", "--yes"}
 	for name, machines := range map[string]string{"canaries": "to: agent:canary", "tills": "to: agent:till\nfrom: agent:canary"} {
-		require.NoError(t, os.WriteFile(m.Path(name+".yaml"), []byte("when: daily 02:00-05:00 UTC\nreboot: never\nrehearse-within: 0s\n"+machines), 0o600))
+		require.NoError(t, os.WriteFile(m.Path(name+".yaml"), []byte("when: daily 02:00-05:00\nreboot: never\nrehearse-within: 0s\n"+machines), 0o600))
 		fix = append(fix, "--file", m.Path(name+".yaml"))
 	}
 	s.Release("2.0", harness.Deb{Name: "libtls"})

@@ -17,7 +17,7 @@ func TestScanIsSeen(t *testing.T) {
 	harness.NeedPrivateRoots(t)
 	m := harness.NewMesh(t)
 	m.Found()
-	r := harness.NewPrivateRootOf(m, "--metered", "yes", "--window", "daily 00:00-24:00")
+	r := harness.NewPrivateRootOf(m, "--metered", "yes", "--window", "daily 00:00-24:00 UTC")
 	s := harness.NewPatchSource(t, r)
 	s.Release("1.0", harness.Deb{Name: "tool"})
 	s.Use(r)

@@ -100,8 +100,9 @@ func TestTimerMovesWithItsPolicies(t *testing.T) {
 func TestNewPolicyMustNameItsZone(t *testing.T) {
 	withTimer(t, func(r *timer) {
 		t := r.T
+		rest := "\nscan: false\nkeyring: " + r.source.Keyring
 		write := func(text string) {
-			require.NoError(t, os.WriteFile(filepath.Join(r.dir, "daily.yaml"), []byte(text+"\nscan: false"), 0o600))
+			require.NoError(t, os.WriteFile(filepath.Join(r.dir, "daily.yaml"), []byte(text+rest), 0o600))
 		}
 		for _, text := range []string{"when: daily 06:00-07:00", "when: daily 06:00-07:00 UTC\nwindow: 02:00-05:00"} {
 			write(text)
@@ -115,5 +116,11 @@ func TestNewPolicyMustNameItsZone(t *testing.T) {
 		r.says("00:00 JST")
 		write("when: daily 06:00-07:00")
 		r.says("06:00 UTC")
+		r.person("policies", "remove", "daily")
+		r.says("06:00 UTC") // its role has noted a date
+
+		dir := filepath.Join(t.TempDir(), "moved")
+		r.person("patches", "setup", "--out", dir, "--keys", r.Publisher.Dir, "--sources", simtest.SourceIP, "--mail", "none", "--yes")
+		require.Equal(t, "when: daily 06:00-07:00"+rest, string(must(os.ReadFile(filepath.Join(dir, "policies", "daily.yaml")))))
 	})
 }

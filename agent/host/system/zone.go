@@ -43,9 +43,9 @@ func isZone(name string) bool {
 // the result is "" if TZ has rules that Go cannot read, or if no known zone has this computer's clock for the next year.
 func UserZone() string {
 	tz, isSet := os.LookupEnv("TZ")
-	tz = plainUTC(strings.TrimPrefix(tz, ":"))
+	tz = commonName(strings.TrimPrefix(tz, ":"))
 	switch {
-	case !isSet || strings.HasPrefix(tz, "/"):
+	case !isSet || strings.HasPrefix(tz, "/") || isThisComputers(tz):
 		return nameOfClock(time.Local, new(System).Zone(), time.Now())
 	case tz == "":
 		return "UTC"
@@ -58,16 +58,20 @@ func UserZone() string {
 // nameOfClock returns a zone that has the offsets of another for the next year, or "". It prefers the name that the
 // system claims, which is wrong in a container that has its host's /etc/localtime mounted.
 func nameOfClock(local *time.Location, claimed string, now time.Time) string {
-	for _, name := range []string{plainUTC(claimed), plainUTC(zoneLike(local, now))} {
-		if name != "" && daysAlike(local, name, now) > daysCompared {
+	for _, name := range []string{commonName(claimed), commonName(zoneLike(local, now))} {
+		if name != "" && !isThisComputers(name) && daysAlike(local, name, now) > daysCompared {
 			return name
 		}
 	}
 	return ""
 }
 
-// plainUTC replaces the other names of UTC.
-func plainUTC(name string) string {
+// isThisComputers reports whether a name in the zone database stands for another zone on each computer.
+func isThisComputers(name string) bool { return name == "localtime" || name == "posixrules" }
+
+// commonName returns the name under which every node and agent knows a zone.
+func commonName(name string) string {
+	name = strings.TrimPrefix(strings.TrimPrefix(name, "posix/"), "right/")
 	if slices.Contains([]string{"Etc/UTC", "Etc/GMT+0", "UTC0"}, name) {
 		return "UTC"
 	}

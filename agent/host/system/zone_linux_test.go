@@ -27,7 +27,7 @@ func TestZoneWithoutAName(t *testing.T) {
 
 func TestUserZoneIsRightOrUnknown(t *testing.T) {
 	for tz, want := range map[string]string{
-		"Europe/Rome": "Europe/Rome", ":Asia/Tokyo": "Asia/Tokyo", "": "UTC", "Etc/UTC": "UTC", "UTC0": "UTC",
+		"Europe/Rome": "Europe/Rome", ":Asia/Tokyo": "Asia/Tokyo", "": "UTC", "Etc/UTC": "UTC", "UTC0": "UTC", "right/Europe/Rome": "Europe/Rome",
 		"CET-1CEST,M3.5.0,M10.5.0/3": "", "Europe/Berln": "",
 	} {
 		t.Setenv("TZ", tz)

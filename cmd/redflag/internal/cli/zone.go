@@ -45,13 +45,13 @@ func WindowsFlag(values []string) ([]api.Window, error) {
 	if err != nil {
 		return nil, err
 	}
-	return WindowsIn([]string{text}, "UTC") // each has its zone by now
+	return WindowsInUTC([]string{text}) // each has its zone by now
 }
 
-// WindowsIn parses windows. Those that name no zone get the given one.
-func WindowsIn(values []string, zone string) (windows []api.Window, err error) {
+// WindowsInUTC is the WindowReader of values that are in force.
+func WindowsInUTC(values []string) (windows []api.Window, err error) {
 	for _, value := range values {
-		for text := range strings.SplitSeq(api.WindowsWithZone(value, zone), ";") {
+		for text := range strings.SplitSeq(value, ";") {
 			w, err := api.ParseWindow(text)
 			if err != nil {
 				return nil, err

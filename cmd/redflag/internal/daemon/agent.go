@@ -53,10 +53,11 @@ It listens on one port, for swarm peers only.`,
 			cfg.Logger = telemetry.NewLogger("agent", cfg.LogOutput, cfg.Debug)
 			warn := func(text string) { cfg.Logger.Warn("misleading configuration", "warning", text) }
 			outbound.PrepareProxies(warn)
-			if cfg.DownloadLimit, err = ownLimit(cmd, "download-limit", down, cfg.DataDir, warn); err != nil {
+			installed := func(flag string) bool { return isInstalled(cmd, flag, cfg.DataDir) }
+			if cfg.DownloadLimit, err = cli.RateFlag("--download-limit", down, installed("download-limit"), warn); err != nil {
 				return err
 			}
-			if cfg.UploadLimit, err = ownLimit(cmd, "upload-limit", up, cfg.DataDir, warn); err != nil {
+			if cfg.UploadLimit, err = cli.RateFlag("--upload-limit", up, installed("upload-limit"), warn); err != nil {
 				return err
 			}
 			if text := cli.ValueWarning("--versions-budget", api.SettingBytes, budget); text != "" {
@@ -69,7 +70,7 @@ It listens on one port, for swarm peers only.`,
 			if cfg.Metered, err = parseMetered(metered); err != nil {
 				return err
 			}
-			if cfg.Windows, err = ownWindows(cmd, windows, warn); err != nil {
+			if cfg.Windows, err = ownWindows(windows, installed("window"), warn); err != nil {
 				return err
 			}
 			if demoDir != "" {
@@ -110,7 +111,7 @@ It listens on one port, for swarm peers only.`,
 	f.StringVar(&cfg.ModulesDir, "modules-dir", install.DefaultModulesDir, "directory of update modules")
 	f.IntVar(&cfg.KeepVersions, "keep-versions", 2, "previous versions of each artifact to keep for a rollback")
 	f.StringVar(&budget, "versions-budget", "", "disk space for the previous versions of one artifact, such as 2GiB; at least one previous version is always kept")
-	f.StringArrayVar(&windows, "window", nil, "maintenance window of this machine, such as \"daily 22:00-04:00 Europe/Berlin\"; without a zone it is in this machine's, but in a file or the environment in UTC; may be repeated")
+	f.StringArrayVar(&windows, "window", nil, "maintenance window of this machine, such as \"daily 22:00-04:00 Europe/Berlin\"; name a zone, or local for this machine's; may be repeated")
 	f.StringVar(&metered, "metered", "auto", "whether this machine's link is metered: yes, no, or auto to ask NetworkManager")
 	f.BoolVar(&cfg.OSUpdates, "os-updates", false, "let apt and dnf fetch packages through the mesh when the cluster setting agent.packages asks for it")
 	f.StringArrayVar(&secretPaths, "secret-path", nil, "URL of a repository whose path contains a secret to hide from the nodes; write * in place of the secret, as in https://dl.example.com/*; may be repeated")
@@ -127,23 +128,24 @@ It listens on one port, for swarm peers only.`,
 	return cmd
 }
 
-// ownLimit reads a rate limit of this machine. A 0 that is installed must not keep the agent from starting, and the
-// command line of an agent that has enrolled may be that of a unit.
-func ownLimit(cmd *cobra.Command, flag, value, dataDir string, warn func(string)) (api.Rate, error) {
-	installed := !cli.OnCommandLine(cmd, flag) || isEnrolled(dataDir)
-	return cli.RateFlag("--"+flag, value, installed, warn)
+// isInstalled reports whether the value of a flag may be that of a unit, a container or a configuration. Such a value
+// must keep its meaning and let the agent start, because an agent updates itself while nobody looks.
+func isInstalled(cmd *cobra.Command, flag, dataDir string) bool {
+	isService := os.Getpid() == 1 || os.Getppid() == 1
+	return !cli.OnCommandLine(cmd, flag) || isService || isEnrolled(dataDir)
 }
 
-// ownWindows reads --window. A configuration stays in UTC like every stored value, because an agent updates itself
-// while nobody looks at its files.
-func ownWindows(cmd *cobra.Command, values []string, warn func(string)) ([]api.Window, error) {
-	if cli.OnCommandLine(cmd, "window") {
-		return cli.WindowsIn(values, api.ZoneLocal)
-	}
+// ownWindows reads --window. An installed window without a zone stays in UTC. A new one must name its zone, because it
+// is installed at the next start.
+func ownWindows(values []string, installed bool, warn func(string)) ([]api.Window, error) {
+	const advice = "add a zone such as Europe/Berlin, or local for that of this machine"
 	if cli.LacksZone(values) {
-		warn("window: without a zone, a window in the configuration is in UTC; add a zone, or local for that of this machine")
+		if !installed {
+			return nil, cli.Usagef("--window names no time zone\n  next: %s", advice)
+		}
+		warn("--window names no time zone, so it is in UTC; " + advice)
 	}
-	return cli.WindowsIn(values, "UTC")
+	return cli.WindowsInUTC(values)
 }
 
 func keepBytes(budget string) (int64, error) {

@@ -94,6 +94,9 @@ func newSettingsHistory() *cobra.Command {
 			return cli.ShowPages(cmd, "/v1/settings/history", url.Values{}, func(records []api.SettingsRecord) error {
 				var rows [][]string
 				for _, r := range records {
+					for i, e := range r.Edits {
+						r.Edits[i].Old, r.Edits[i].New = cli.SettingText(e.Key, e.Old), cli.SettingText(e.Key, e.New)
+					}
 					note := "-"
 					switch {
 					case r.UndoneBy != 0:

@@ -40,8 +40,8 @@ func TestStatusNamesEachProblemOnce(t *testing.T) {
 		"till-1: of a later version": {"/v1/agent-counts": having("of_a_later_version", 1)},
 		"r-1 waits: paused":          {"/v1/upcoming": stopped},
 		"has no backup":              {"/v1/cluster/health": noBackup},
-		"no notifier runs": {"/v1/cluster/health": noNotifier},
-		"the cluster has no backup": {"/v1/upcoming": api.Upcoming{}, "/v1/cluster/health": slices.Concat(noNotifier, noBackup)}, // no policy needs a notifier
+		"no notifier runs":           {"/v1/cluster/health": noNotifier},
+		"the cluster has no backup":  {"/v1/upcoming": api.Upcoming{}, "/v1/cluster/health": slices.Concat(noNotifier, noBackup)}, // no policy needs a notifier
 		"no leader":                  {"/v1/cluster/health": checked("raft", api.StatusCritical, "no leader")},
 		"halted [events 2, 1]": {"/v1/events": api.EventList{Items: []api.FleetEvent{
 			{ID: 1, Incident: "a", Secondary: true, Summary: "blocked"}, {ID: 2, Incident: "a", Summary: "halted"},

@@ -13,21 +13,31 @@ import (
 // monthOnly matches a date without a day.
 var monthOnly = regexp.MustCompile(`^\s*(\d{4}[-/]\d\d?|(\d\d?/|[A-Za-z]+ )\d{4})\s*$`)
 
-// endOfLastDay reads --until, and returns the last second of that day on this computer's clock. A duration of days
-// counts from now on, because an acceptance cannot end in the past.
-func endOfLastDay(until string, now time.Time) (end time.Time, warning string, err error) {
-	zone := time.UTC
-	if !strings.HasSuffix(until, " UTC") {
-		if zone, err = cli.Zone(); err != nil {
-			return end, "", err
-		}
+// endsWithZone captures what comes before UTC, or before the offset of a time of day.
+var endsWithZone = regexp.MustCompile(`^(?:(.*) UTC|(.*\d:\d\d[\d.]*) ?(?:Z|[+-]\d\d:?\d\d))$`)
+
+// zoneOfDay returns the zone that a time names, or else this computer's, or else UTC.
+func zoneOfDay(typed string, at, now time.Time) *time.Location {
+	if m := endsWithZone.FindStringSubmatch(typed); m != nil {
+		wall, _ := api.ParseTime(m[1]+m[2], now) // it is valid with its zone
+		return time.FixedZone("", int(wall.Sub(at).Seconds()))
 	}
+	if zone, err := cli.Zone(); err == nil {
+		return zone
+	}
+	return time.UTC // only for a duration: cli.ParseTime has refused a date
+}
+
+// endOfLastDay reads --until, and returns the last second of that day. A duration of days counts from now on, because
+// an acceptance cannot end in the past.
+func endOfLastDay(until string, now time.Time) (end time.Time, warning string, err error) {
 	var at time.Time
 	if d, errDuration := api.ParseDuration(strings.TrimPrefix(until, "+")); errDuration == nil && d >= cli.Day {
-		at = now.In(zone).AddDate(0, 0, int(d/cli.Day)).Add(d % cli.Day)
-	} else if at, err = api.ParseTimeIn(until, now, zone); err != nil {
+		at = now.In(zoneOfDay(until, now, now)).AddDate(0, 0, int(d/cli.Day)).Add(d % cli.Day)
+	} else if at, err = cli.ParseTime(until, now); err != nil {
 		return end, "", err
 	}
+	zone := zoneOfDay(until, at, now)
 	year, month, day := at.In(zone).Date()
 	date := time.Date(year, month, day, 0, 0, 0, 0, time.UTC)
 	if monthOnly.MatchString(until) {

@@ -33,6 +33,7 @@ func TestLastDayEndsOnThisComputersClock(t *testing.T) {
 	now := time.Date(2027, 3, 2, 3, 0, 0, 0, time.UTC) // there still 1 March
 	for typed, want := range map[string]string{
 		"today": "2027-03-02T07:59:59Z", "2027-03-14": "2027-03-15T06:59:59Z", "30d": "2027-04-01T06:59:59Z", "2027-03-14 UTC": "2027-03-14T23:59:59Z",
+		"2027-03-31T00:00:00Z": "2027-03-31T23:59:59Z", "2027-03-31 00:30 +02:00": "2027-03-31T21:59:59Z",
 	} {
 		end, _, err := endOfLastDay(typed, now)
 		require.NoError(t, err)

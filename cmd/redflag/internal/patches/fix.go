@@ -198,7 +198,7 @@ func (x *fixFlags) readLocal(cmd *cobra.Command, client *api.Client) error {
 		return noPolicyIn(paths)
 	}
 	var invalid []invalidFile
-	x.Local, invalid = readPolicies(cmd.Context(), files, client, cmd.ErrOrStderr())
+	x.Local, invalid = readPolicies(cmd.Context(), files, onlyRules, client, cmd.ErrOrStderr())
 	if len(invalid) > 0 {
 		return invalid[0].err
 	}

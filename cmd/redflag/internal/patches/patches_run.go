@@ -122,7 +122,7 @@ func runPolicies(cmd *cobra.Command, paths []string, dry bool) error {
 	if err != nil {
 		return err
 	}
-	policies, invalid := readPolicies(cmd.Context(), files, client, cmd.ErrOrStderr())
+	policies, invalid := readPolicies(cmd.Context(), files, wholePolicy, client, cmd.ErrOrStderr())
 	runner := newRunner(cmd, client)
 	report := runReport{Policies: []policyReport{}, Problems: []string{}}
 	if !dry {

@@ -50,6 +50,6 @@ func TestUpgradeIsNeverPartial(t *testing.T) {
 func TestPolicyCannotUpgrade(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "monthly.yaml")
 	require.NoError(t, os.WriteFile(file, []byte("when: daily 06:00-09:00 UTC\nrelease: trixie\n"), 0o600))
-	_, err := readPolicy(t.Context(), file, nil, io.Discard)
+	_, err := readPolicy(t.Context(), file, wholePolicy, nil, io.Discard)
 	require.ErrorContains(t, err, "release")
 }

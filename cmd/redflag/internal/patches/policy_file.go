@@ -64,14 +64,22 @@ func hasPolicyName(file string) bool {
 	return (ext == ".yaml" || ext == ".yml") && !strings.HasPrefix(file, ".")
 }
 
+// policyUse says which parts of a policy a command needs.
+type policyUse int
+
+const (
+	wholePolicy policyUse = iota
+	onlyRules             // not its dates
+)
+
 // readPolicy reads a policy, and refuses a new one that does not name its time zone. A file has no zone of its own,
 // because it moves from one computer to another. A policy that is in force stays in UTC.
-func readPolicy(ctx context.Context, file string, client *api.Client, warnings io.Writer) (*policy.Policy, error) {
-	p, withoutZone, err := parsePolicy(file, client, warnings)
+func readPolicy(ctx context.Context, file string, use policyUse, client *api.Client, warnings io.Writer) (*policy.Policy, error) {
+	p, withoutZone, err := parsePolicy(file, use, client, warnings)
 	if err != nil || len(withoutZone) == 0 {
 		return p, err
 	}
-	inForce, err := (&policy.Runner{Client: client}).InForce(ctx, p)
+	inForce, err := policy.InForce(ctx, client, p.Name)
 	if err != nil {
 		return nil, about(file, err)
 	}
@@ -81,7 +89,7 @@ func readPolicy(ctx context.Context, file string, client *api.Client, warnings i
 	}
 	lines := strings.Join(withoutZone, `", "`)
 	if !inForce {
-		return nil, cli.Usagef("%s: a new policy must name its time zone, which is missing in \"%s\"\n  next: add the zone at the end, as in \"%s %s\"", file, lines, withoutZone[0], zone)
+		return nil, cli.Usagef("%s: a new policy must name its time zone, which is missing in \"%s\"\n  next: add the zone at the end, as in \"%s\"", file, lines, policy.WhenWithZone(withoutZone[0], zone))
 	}
 	if zone != "UTC" {
 		fmt.Fprintln(warnings, cli.Plain(fmt.Sprintf("warning: %s: \"%s\" is in UTC; add UTC, or the zone that you mean", file, lines)))
@@ -91,7 +99,7 @@ func readPolicy(ctx context.Context, file string, client *api.Client, warnings i
 
 // parsePolicy reads a policy with the flags of the commands that it stands for, so that both take the same values.
 // withoutZone has the entries that name no time zone, and that it has read as UTC.
-func parsePolicy(file string, client *api.Client, warnings io.Writer) (_ *policy.Policy, withoutZone []string, _ error) {
+func parsePolicy(file string, use policyUse, client *api.Client, warnings io.Writer) (_ *policy.Policy, withoutZone []string, _ error) {
 	a, p, when := &approval{}, &policy.Policy{File: file}, ""
 	approve, keys := a.command(), &cobra.Command{Use: "redflag patches run"}
 	keys.SetErr(warnings)
@@ -111,7 +119,7 @@ func parsePolicy(file string, client *api.Client, warnings io.Writer) (_ *policy
 				withoutZone = append(withoutZone, strings.TrimSpace(text))
 			}
 		}
-		return cli.WindowsIn(windows, "UTC")
+		return cli.WindowsInUTC(windows)
 	})
 	cli.ReadValues(keys)
 	if err := cli.ApplyFile(keys, file); err != nil {
@@ -127,7 +135,7 @@ func parsePolicy(file string, client *api.Client, warnings io.Writer) (_ *policy
 	if when == "" {
 		return nil, nil, cli.Usagef("the policy %s does not say when to patch\n  next: add a line such as \"when: second tuesday 02:00-05:00 Europe/Berlin\"", file)
 	}
-	if policy.WhenWithZone(when, "UTC") != when {
+	if use == wholePolicy && policy.WhenWithZone(when, "UTC") != when {
 		withoutZone = append(withoutZone, when)
 	}
 	a.relativeTo(filepath.Dir(file))
@@ -164,9 +172,9 @@ type invalidFile struct {
 }
 
 // readPolicies returns the valid policies in files, and the other files.
-func readPolicies(ctx context.Context, files []string, client *api.Client, warnings io.Writer) (all []*policy.Policy, invalid []invalidFile) {
+func readPolicies(ctx context.Context, files []string, use policyUse, client *api.Client, warnings io.Writer) (all []*policy.Policy, invalid []invalidFile) {
 	for _, file := range files {
-		p, err := readPolicy(ctx, file, client, warnings)
+		p, err := readPolicy(ctx, file, use, client, warnings)
 		if err == nil && slices.ContainsFunc(all, func(o *policy.Policy) bool { return strings.EqualFold(o.Name, p.Name) }) {
 			err = cli.Usagef("%s: this file is skipped, because another policy has the name %s\n  next: give each policy its own name, by adding a line such as \"name: weekly\" to its file", file, p.Name)
 		}

@@ -35,7 +35,7 @@ func readSaved(t *testing.T, text string) (*policy.Policy, error) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "monthly.yaml")
 	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
-	p, _, err := parsePolicy(file, nil, io.Discard)
+	p, _, err := parsePolicy(file, wholePolicy, nil, io.Discard)
 	return p, err
 }
 
@@ -84,14 +84,14 @@ func TestPolicyWithAMistakeIsRefused(t *testing.T) {
 func TestPolicyIsNeverInTheZoneOfItsComputer(t *testing.T) {
 	t.Setenv("TZ", "America/Los_Angeles")
 	for text, want := range map[string][]string{
-		"when: second tuesday":                                    {"second tuesday"},
+		"when: second tuesday": {"second tuesday"},
 		"when: fridays UTC\nwindow: 1am-2am UTC; sat 02:00-05:00": {"sat 02:00-05:00"},
 		"when: daily 6am-9am\nfetch-window: [20:00-22:00]":        {"daily 6am-9am", "20:00-22:00"},
 		"when: second tuesday +3 UTC":                             nil,
 	} {
 		file := filepath.Join(t.TempDir(), "monthly.yaml")
 		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
-		p, withoutZone, err := parsePolicy(file, nil, io.Discard)
+		p, withoutZone, err := parsePolicy(file, wholePolicy, nil, io.Discard)
 		require.NoError(t, err)
 		require.Equal(t, want, withoutZone)
 		for _, w := range slices.Concat([]api.Window{p.When}, p.Plan.Windows, p.Plan.FetchWindows) {

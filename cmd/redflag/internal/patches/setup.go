@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -56,6 +57,7 @@ type setup struct {
 	agents   []api.Agent      // without the revoked ones
 	settings api.SettingsView // from before the first change
 	zone     string           // of this computer
+	noZone   error            // why zone is empty; it matters only for an answer without a zone
 	stage    stage
 	applying bool // the questions are over
 	// metered says that a site has a data cap after this setup, or that a machine reports a metered link.
@@ -137,11 +139,10 @@ func (s *setup) look(ctx context.Context) error {
 	if len(s.agents) == 0 {
 		return api.Errorf(api.CodeConflict, "no machine is enrolled yet").WithHint("redflag token create --allow-reboot prints an enrolment command; run that on each machine, then repeat redflag patches setup")
 	}
-	zone, err := cli.Zone()
-	if err != nil {
-		return err
+	var zone *time.Location
+	if zone, s.noZone = cli.Zone(); s.noZone == nil {
+		s.zone = zone.String()
 	}
-	s.zone = zone.String()
 	return s.get(ctx, "/v1/settings", &s.settings)
 }
 

@@ -104,7 +104,7 @@ func (s *setup) installTimer(ctx context.Context, start bool) error {
 
 // announce tells the cluster of the policy in a file, so that an event opens if the timer never runs.
 func (s *setup) announce(ctx context.Context, file string, started bool) error {
-	p, err := readPolicy(ctx, file, s.client, io.Discard) // the preview has shown its warnings
+	p, err := readPolicy(ctx, file, wholePolicy, s.client, io.Discard) // the preview has shown its warnings
 	if err != nil {
 		return err
 	}
@@ -153,7 +153,7 @@ func (s *setup) preview(ctx context.Context, file string) error {
 	}
 	s.sayf("the policy in %s:", file)
 	cli.PrintIndented(s.cmd.OutOrStdout(), strings.Split(strings.TrimSpace(string(text)), "\n"))
-	p, err := readPolicy(ctx, file, s.client, s.cmd.ErrOrStderr())
+	p, err := readPolicy(ctx, file, wholePolicy, s.client, s.cmd.ErrOrStderr())
 	if err != nil {
 		return err
 	}

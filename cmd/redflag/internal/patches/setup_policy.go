@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -84,7 +83,16 @@ func (p *policyStep) askPatchDay(ctx context.Context, s *setup) error {
 		day = monthlyDay
 		intro += " The default is once a month, to save data at your metered sites; with " + weeklyDay + "s, fixes arrive weeks sooner."
 	}
-	fallback := cmp.Or(policy.WhenWithZone(current.text("when"), p.zoneOfFile(s)), day+" "+patchHours+" "+s.zone)
+	written := current.text("when")
+	staysUTC, err := s.staysUTC(ctx, written)
+	if err != nil {
+		return err
+	}
+	zone := s.zone
+	if staysUTC {
+		zone = "UTC"
+	}
+	fallback := cmp.Or(policy.WhenWithZone(written, zone), day+" "+patchHours+" "+s.zone)
 	return s.ask(ctx, question{
 		intro: intro,
 		text:  "Patch day, such as 2nd tuesday or fridays?", flag: "when", given: p.given, fallback: fallback,
@@ -95,7 +103,13 @@ func (p *policyStep) askPatchDay(ctx context.Context, s *setup) error {
 					return err
 				}
 			}
+			if policy.WhenWithZone(answer, "UTC") != answer {
+				return s.noZone
+			}
 			p.values["when"] = answer
+			if staysUTC && answer == fallback {
+				p.values["when"] = written
+			}
 			if p.when, err = policy.ParseWhen(answer); err != nil {
 				return err
 			}
@@ -105,13 +119,12 @@ func (p *policyStep) askPatchDay(ctx context.Context, s *setup) error {
 	})
 }
 
-// zoneOfFile returns the zone of a patch day whose file names none. A policy that is in force stays in UTC.
-func (p *policyStep) zoneOfFile(s *setup) string {
-	inForce := func(r *shownPolicy) bool { return r.Name == s.policy.name() && !r.Selector.IsEmpty() }
-	if slices.ContainsFunc(p.reported, inForce) {
-		return "UTC"
+// staysUTC reports whether the patch day in the policy's file names no zone, and is in force.
+func (s *setup) staysUTC(ctx context.Context, when string) (bool, error) {
+	if policy.WhenWithZone(when, "UTC") == when {
+		return false, nil
 	}
-	return s.zone
+	return policy.InForce(ctx, s.client, s.policy.name())
 }
 
 // findPolicies finds what is in force, and shows it.

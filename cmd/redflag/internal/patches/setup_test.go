@@ -85,7 +85,7 @@ func TestSetupChangesNothingAfterABadAnswer(t *testing.T) {
 		"\nlocked\n":                 "may not patch",
 		"\n\nsometimes\n":            "not understood",
 		"\n\n\nship=2\n":             "not a data cap",
-		"\n\n\nship=0\n": "not a data cap",
+		"\n\n\nship=0\n":             "not a data cap",
 		"\n\n\n\nme\n":               "not a mail address",
 		"\n\n\n\nme@example.org\n\n": "address of a mail server",
 	} {
@@ -266,7 +266,7 @@ func TestPatchDayIsWeeklyUnlessASiteIsMetered(t *testing.T) {
 func TestPolicyTakesRebootInAnyCase(t *testing.T) {
 	s, _ := testSetup(t, "")
 	require.NoError(t, s.stage.writeConfig(stagedPolicy, map[string]any{"when": "daily", "reboot": "Always"}))
-	p, _, err := parsePolicy(s.stage.path(stagedPolicy), s.client, io.Discard)
+	p, _, err := parsePolicy(s.stage.path(stagedPolicy), wholePolicy, s.client, io.Discard)
 	require.NoError(t, err)
 	require.Equal(t, api.RebootAlways, p.Install.Reboot)
 }
@@ -279,7 +279,7 @@ func TestPolicyRebootsForServicesOnlyIfItSaysSo(t *testing.T) {
 	} {
 		s, _ := testSetup(t, "")
 		require.NoError(t, s.stage.write(stagedPolicy, []byte("when: daily\n"+text)))
-		p, _, err := parsePolicy(s.stage.path(stagedPolicy), s.client, io.Discard)
+		p, _, err := parsePolicy(s.stage.path(stagedPolicy), wholePolicy, s.client, io.Discard)
 		require.NoError(t, err)
 		require.Equal(t, want, p.Approval.RebootForServices, text)
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"redflag/api"
+	"redflag/cmd/redflag/internal/cli"
 )
 
 // windowHours are the hours of a window for which the operator names none.
@@ -30,6 +31,9 @@ func (w *windowStep) ask(ctx context.Context, s *setup) error {
 			w.chosen = answer
 			if answer != fallback {
 				w.chosen, err = completeWindows(answer, windowHours, zone)
+			}
+			if cli.LacksZone([]string{w.chosen}) {
+				return s.noZone
 			}
 			s.echoWindows(w.chosen)
 			return err
