@@ -60,6 +60,8 @@ type setup struct {
 	noZone   error            // why zone is empty; it matters only for an answer without a zone
 	stage    stage
 	applying bool // the questions are over
+	// windows are the maintenance windows of the answer.
+	windows string
 	// metered says that a site has a data cap after this setup, or that a machine reports a metered link.
 	metered bool
 	// canaryWaits says that the canary has the maintenance window of the other machines.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -160,23 +161,52 @@ func (p *policyStep) write(s *setup) error {
 }
 
 // overdueAfter returns how long an update may be missing: it can just miss a patch day, and then waits for a window.
-func overdueAfter(when api.Window) time.Duration {
+// Without windows, or with a daily one, that is 10 days, or 40 for a monthly patch day.
+func overdueAfter(when api.Window, windows string) time.Duration {
+	days := 10
 	if when.Week != 0 {
-		return 40 * cli.Day
+		days = 40
 	}
-	return 10 * cli.Day
+	all, _ := api.ParseWindows(windows) // the cluster or the question has checked them
+	return time.Duration(days+longestClosed(all)) * cli.Day
 }
 
-// setOverdue makes the alarm about missing updates follow the patch day, unless the operator has set a limit of their own.
+// longestClosed returns the largest number of days in a row on which none of some repeated windows opens.
+func longestClosed(windows []api.Window) (longest int) {
+	const fiveWeeks = 35
+	var weekdays []int
+	for _, w := range windows {
+		switch {
+		case w.Week != 0:
+			longest = fiveWeeks - 1
+		case w.Date == "":
+			weekdays = append(weekdays, w.Days...)
+		}
+	}
+	if len(weekdays) == 0 {
+		return longest
+	}
+	slices.Sort(weekdays)
+	longest, before := 0, weekdays[len(weekdays)-1]-7
+	for _, day := range weekdays {
+		longest, before = max(longest, day-before-1), day
+	}
+	return longest
+}
+
+// setOverdue makes the alarm about missing updates follow the answers, unless the operator has set a limit of their own.
 func (p *policyStep) setOverdue(ctx context.Context, s *setup) error {
+	want := overdueAfter(p.when, s.windows)
 	if stored := s.setting(clusterLayer, api.SettingSecurityAfter); stored != "" {
 		limit, _ := api.ParseDuration(stored) // the cluster has checked it
 		before, err := policy.ParseWhen(s.policy.values.text("when"))
-		if isSetups := err == nil && limit == overdueAfter(before); !isSetups || limit == overdueAfter(p.when) {
+		usual := overdueAfter(before, s.setting(clusterLayer, api.SettingWindows))
+		isSetups := err == nil && (limit == usual || limit == overdueAfter(before, ""))
+		if !isSetups || want == usual {
 			return nil
 		}
 	}
-	return s.set(ctx, clusterLayer, api.SettingSecurityAfter, fmt.Sprintf("%dd", overdueAfter(p.when)/cli.Day))
+	return s.set(ctx, clusterLayer, api.SettingSecurityAfter, fmt.Sprintf("%dd", want/cli.Day))
 }
 
 func (p *policyStep) apply(ctx context.Context, s *setup) (err error) {

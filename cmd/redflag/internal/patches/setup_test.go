@@ -263,6 +263,14 @@ func TestPatchDayIsWeeklyUnlessASiteIsMetered(t *testing.T) {
 	}
 }
 
+func TestNoUpdateIsOverdueBeforeItsWindow(t *testing.T) {
+	for windows, days := range map[string]int{
+		"daily 02:00-05:00": 10, "weekends 20:00-23:00": 15, "sun 2am-5am": 16, "mon 2am-5am; thu 2am-5am": 13, "last fri 2am-5am": 44,
+	} {
+		require.Equal(t, time.Duration(days)*cli.Day, overdueAfter(api.Window{}, windows), windows)
+	}
+}
+
 func TestPolicyTakesRebootInAnyCase(t *testing.T) {
 	s, _ := testSetup(t, "")
 	require.NoError(t, s.stage.writeConfig(stagedPolicy, map[string]any{"when": "daily", "reboot": "Always"}))

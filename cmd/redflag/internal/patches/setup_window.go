@@ -35,6 +35,7 @@ func (w *windowStep) ask(ctx context.Context, s *setup) error {
 			if cli.LacksZone([]string{w.chosen}) {
 				return s.noZone
 			}
+			s.windows = w.chosen
 			s.echoWindows(w.chosen)
 			return err
 		},
