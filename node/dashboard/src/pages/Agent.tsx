@@ -258,7 +258,7 @@ function AgentSettings({ id }: { id: string }) {
               label="Settings of this machine" rows={set} rowKey={(e) => e.key}
               columns={[
                 { name: 'Setting', cell: (e) => <span className="rf-mono">{e.key}</span> },
-                { name: 'Value', cell: (e) => <b className="rf-mono">{compactSizes(zoned(e.key, e.value, 'UTC')) || 'none'}</b> },
+                { name: 'Value', cell: (e) => <span className="rf-mono rf-break"><b>{compactSizes(zoned(e.key, e.value, 'UTC')) || 'none'}</b></span> },
                 { name: 'Layer', cell: (e) => <span className="rf-mono">{effective(e).map((l) => l.layer).join(' + ')}</span> },
                 { name: 'Overrides', wide: true, cell: (e) => e.layers.slice(0, -effective(e).length).map((l) => `${l.layer} (${zoned(e.key, l.value, 'UTC')})`).join(', ') },
                 { name: 'Expires', right: true, cell: (e) => <Ago at={effective(e).flatMap((l) => l.expires ?? []).toSorted()[0]} /> },
