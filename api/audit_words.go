@@ -101,14 +101,16 @@ var auditWords = map[string]func(auditedRequest) string{
 	"POST /v1/rollouts": func(r auditedRequest) string {
 		return strings.TrimSuffix(rolloutWords(r)+r.phrase(" within ", "within")+": "+r.text("reason", ""), ": ")
 	},
-	"POST /v1/rollouts/{id}/pause":    about("paused the rollout {}"),
-	"POST /v1/rollouts/{id}/resume":   about("resumed the rollout {}"),
-	"POST /v1/rollouts/{id}/cancel":   about("aborted the rollout {}"),
-	"POST /v1/rollouts/{id}/rollback": about("rolled back what the rollout {} installed"),
-	"POST /v1/rollouts/{id}/retry":    about("retried the rollout {} where it had failed"),
-	"POST /v1/commands/{id}/cancel":   about("cancelled the command {}"),
-	"POST /v1/commands/{id}/retry":    about("retried the command {}"),
-	"DELETE /v1/desired/{id}":         about("removed what the rollout {} had assigned"),
+	"POST /v1/rollouts/{id}/rollback": func(r auditedRequest) string {
+		return "rolled back what the rollout " + r.id + " installed" + r.agents("selector", " on")
+	},
+	"POST /v1/rollouts/{id}/pause":  about("paused the rollout {}"),
+	"POST /v1/rollouts/{id}/resume": about("resumed the rollout {}"),
+	"POST /v1/rollouts/{id}/cancel": about("aborted the rollout {}"),
+	"POST /v1/rollouts/{id}/retry":  about("retried the rollout {} where it had failed"),
+	"POST /v1/commands/{id}/cancel": about("cancelled the command {}"),
+	"POST /v1/commands/{id}/retry":  about("retried the command {}"),
+	"DELETE /v1/desired/{id}":       about("removed what the rollout {} had assigned"),
 	"POST /v1/pool/tasks": func(r auditedRequest) string {
 		return "gave the pool a task: " + r.text("kind", "unknown") + " " + r.text("artifact", "")
 	},

@@ -483,4 +483,7 @@ type ChangeRolloutRequest struct {
 type RollbackRequest struct {
 	ID   string `json:"id"` // the ID of the new rollout
 	Plan Plan   `json:"plan"`
+	// Selector limits the rollback to those of the selected agents that have the version. The rollout then goes on for its
+	// other agents, if it has any.
+	Selector *Selector `json:"selector,omitempty"`
 }

@@ -21,7 +21,7 @@ var secondWays = []struct{ line, taught, pattern string }{
 	{"rollout create clean --kind run_module --version 1 --to all", "agents run clean --version 1 --to all", `--kind run_module`},
 	{"rollout create patches --kind prefetch_patches --version 1 --to all", "patches prefetch 1 --to all", `--kind prefetch_patches`},
 	{"rollout create docker.io/library/nginx --kind prefetch_image --version 1 --to all", "images prefetch nginx:1 --to all", `--kind prefetch_image`},
-	{"rollout create app --kind rollback --to all", "rollout create app --rollback --to all", `--kind rollback`},
+	{"rollout create app --kind rollback --to all", "rollout rollback r-1 --to all", `--kind rollback`},
 	{"rollout cancel r-1", "rollout abort r-1", `rollout cancel\b`},
 	{"artifacts list", "artifacts", `redflag artifacts list\b`},
 	{"commands list --failed", "commands --failed", `redflag commands list\b`},

@@ -22,12 +22,15 @@ func NewRollout(req api.CreateRolloutRequest, scope *api.Selector) (CreateRollou
 // sets no expiry.
 func MayRenew(e CreateRollout) bool { return e.Kind == api.KindInstall && e.plan().Expiry == 0 }
 
-// NewRollback returns a rollout that undoes an earlier rollout (the parameter of). members is the encoded bitmap of
-// the agents to roll back.
-func NewRollback(req api.RollbackRequest, of api.Rollout, members []byte) CreateRollout {
-	return CreateRollout{
-		ID: req.ID, Kind: api.KindRollback, Artifact: of.Artifact, Selector: of.Selector, RollbackOf: of.ID, Members: members, Plan: &req.Plan,
+// NewRollback returns a rollout that undoes an earlier rollout (the parameter of). A requested selector is narrowed to
+// the operator's scope. The caller adds the members.
+func NewRollback(req api.RollbackRequest, of api.Rollout, scope *api.Selector) (e CreateRollout, err error) {
+	e = CreateRollout{ID: req.ID, Kind: api.KindRollback, Artifact: of.Artifact, Selector: of.Selector, RollbackOf: of.ID, Plan: &req.Plan}
+	if req.Selector != nil {
+		e.OnlySelected = true
+		e.Selector, err = req.Selector.Within(scope)
 	}
+	return e, err
 }
 
 // NewRetry returns a rollout that repeats another rollout on the given members. It keeps the windows, gates and time

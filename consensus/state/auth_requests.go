@@ -39,13 +39,7 @@ var requests = []request{
 	operatorRoute("POST /v1/rollouts/{id}/resume", deriveEntry(func(r requested[api.ChangeRolloutRequest], _ ChangeRollout) (ChangeRollout, bool) {
 		return ChangeRollout{ID: r.id, Action: api.RolloutResume, Reason: r.body.Reason}, r.mayControl(r.id)
 	})).allowScoped(),
-	operatorRoute("POST /v1/rollouts/{id}/rollback", deriveEntry(func(r requested[none], _ CancelRollout) (CancelRollout, bool) {
-		return CancelRollout{r.tx.rolloutToUndo(r.id)}, r.mayControl(r.id)
-	}), deriveEntry(func(r requested[api.RollbackRequest], got CreateRollout) (CreateRollout, bool) {
-		of, ok := r.tx.originalRollout(r.tx.rolloutToUndo(r.id))
-		// The proposing node chooses the members, because that node knows which agents have the version.
-		return r.withNodeDefaults(NewRollback(r.body, of, got.Members), got), ok && r.mayControl(r.id) && r.areAgentsInScope(got.Members)
-	})).allowScoped(),
+	operatorRoute("POST /v1/rollouts/{id}/rollback", deriveEntry(deriveAbortForRollback), deriveEntry(deriveRollback)).allowScoped(),
 	operatorRoute("POST /v1/rollouts/{id}/retry", deriveEntry(func(r requested[api.RetryRequest], got CreateRollout) (CreateRollout, bool) {
 		of, ok := r.tx.originalRollout(r.id)
 		return r.withNodeDefaults(NewRetry(r.body, of, got.Members), got), ok && r.tx.allCommandsInState(r.id, got.Members, api.State.Failed) && r.mayControl(r.id) && r.areAgentsInScope(got.Members)

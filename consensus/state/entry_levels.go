@@ -37,6 +37,10 @@ var ErrBelowFloor = errors.New("the entries are of a log level that this version
 // IsBelowFloor reports whether a state at this level must be migrated before it is changed.
 func IsBelowFloor(level int) bool { return level > noLevel && level < Floor }
 
+// hasNewRules reports whether an entry has the effects of Level. An entry that the migration applies has not: it was
+// written at a lower level, and so were the entries after it.
+func (t *tx) hasNewRules() bool { return t.machine.Level() > Floor && t.storedLevel == 0 }
+
 // withLevel is a body that may need a higher level than Floor.
 type withLevel interface{ level() int }
 

@@ -36,6 +36,15 @@ type CreateRollout struct {
 	Renews bool `cbor:"12,keyasint,omitempty"`
 	// Reason is the operator's reason for the rollout.
 	Reason string `cbor:"13,keyasint,omitempty"`
+	// OnlySelected means that a rollback is for the agents of Selector, and not for those of the rollout that it undoes.
+	OnlySelected bool `cbor:"14,keyasint,omitempty"`
+}
+
+func (e CreateRollout) level() int {
+	if e.OnlySelected {
+		return Level
+	}
+	return Floor
 }
 
 func (e CreateRollout) retriesRollout() bool { return isRolloutID(e.RetryOf) }
@@ -99,13 +108,14 @@ func (e CreateRollout) create(t *tx) *api.Error {
 	}
 	e.linkRetryToOriginal(t, &row)
 	t.inheritPlan(&row, members)
-	if undone := t.machine.index.installAssignmentOf(&rolloutRow{ID: row.RollbackOf, Kind: api.KindInstall}); undone != nil && (members.IsEmpty() || !t.machine.index.isOnlyVersion(undone)) {
-		t.blockEndedSet(undone, api.BlockRolledBack, t.by.Scope, t.index)
-		t.abortAssignment(undone, true)
-	} else if row.PerAgent {
-		t.abortFollowUps(row.RollbackOf)
+	inPart := e.OnlySelected && !t.selectsWholeRollout(&row)
+	if row.PerAgent && !inPart {
+		t.endUndoneRollout(&row, members)
 	}
 	t.addRollout(row, members)
+	if inPart {
+		t.endForSelected(&row)
+	}
 	t.noteRollback(&row)
 	if row.RetryOf == "" {
 		t.stopLastSets(&row, members, t.by.Scope)
@@ -227,6 +237,9 @@ func (e CreateRollout) resolveMembers(t *tx) (*roaring.Bitmap, *api.Error) {
 	can := func() (*roaring.Bitmap, error) { return getMembers(t.batch, of.ID) }
 	if e.RollbackOf != "" {
 		can = func() (*roaring.Bitmap, error) { return t.machine.index.agentsThatMayHave(t.batch, &of) }
+	}
+	if e.OnlySelected {
+		can = func() (*roaring.Bitmap, error) { return t.machine.index.selectAgents(e.Selector), nil }
 	}
 	members, err := can()
 	if err != nil {

@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/RoaringBitmap/roaring/v2"
@@ -77,70 +78,100 @@ func (x *index) agentsThatMayHave(r pebble.Reader, of *rolloutRow) (*roaring.Bit
 }
 
 // Holders is what one node knows from polls. Seen has the agents that have polled the node. Have has the agents in Seen
-// that have a given version. Both are encoded bitmaps; see Machine.AgentSet.
+// that have a given version, and First those in Have that have kept nothing to return to. All are encoded bitmaps; see
+// Machine.AgentSet.
 type Holders struct {
-	Have []byte `json:"have"`
-	Seen []byte `json:"seen"`
+	Have  []byte `json:"have"`
+	Seen  []byte `json:"seen"`
+	First []byte `json:"first,omitempty"`
 }
 
-// HoldersOf returns the agents that have a rollout's version installed, as an encoded bitmap, and their number.
-// observed is what the nodes have seen in polls. An agent that no node has seen is included if the rollout succeeded on
-// that agent and no other version is assigned to it. busy reports whether more agents are about to get the version.
-func (m *Machine) HoldersOf(rolloutID string, observed ...Holders) (members []byte, agents int, busy bool, err error) {
-	have := roaring.New()
-	seen := roaring.New()
+// uniteHolders returns the union of one bitmap over all nodes.
+func uniteHolders(observed []Holders, field func(Holders) []byte) (*roaring.Bitmap, error) {
+	all := roaring.New()
 	for _, o := range observed {
-		for _, set := range []struct {
-			into    *roaring.Bitmap
-			encoded []byte
-		}{{have, o.Have}, {seen, o.Seen}} {
-			some, err := decodeBitmap(set.encoded)
-			if err != nil {
-				return nil, 0, false, err
-			}
-			set.into.Or(some)
+		if len(field(o)) == 0 {
+			continue
 		}
+		some, err := decodeBitmap(field(o))
+		if err != nil {
+			return nil, err
+		}
+		all.Or(some)
+	}
+	return all, nil
+}
+
+// HoldersIn returns the agents that have a version according to the nodes.
+func HoldersIn(observed []Holders) (*roaring.Bitmap, error) {
+	return uniteHolders(observed, func(o Holders) []byte { return o.Have })
+}
+
+// RollbackReach says what a rollback would find on its machines.
+type RollbackReach struct {
+	// Holders have the version. Stuck are those of them that have no earlier version, neither on disk nor to download.
+	Holders, Stuck *roaring.Bitmap
+	// Busy means that more machines are about to get the version.
+	Busy bool
+}
+
+// ReachOf returns what a new rollback would find on its machines inside a scope. observed is what the nodes have seen in
+// polls. An agent that no node has seen is a holder if the rollout succeeded on that agent and no other version is
+// assigned to it.
+func (m *Machine) ReachOf(back CreateRollout, scope *api.Selector, observed ...Holders) (RollbackReach, error) {
+	have, errHave := HoldersIn(observed)
+	seen, errSeen := uniteHolders(observed, func(o Holders) []byte { return o.Seen })
+	first, errFirst := uniteHolders(observed, func(o Holders) []byte { return o.First })
+	if err := cmp.Or(errHave, errSeen, errFirst); err != nil {
+		return RollbackReach{}, err
 	}
 	unseen := roaring.New()
-	installs, busy := m.installsOf(rolloutID)
+	installs, working := m.installsOf(back.RollbackOf)
 	for _, id := range installs {
 		encoded, _, err := m.SucceededOf(id)
 		if err != nil {
-			return nil, 0, false, err
+			return RollbackReach{}, err
 		}
 		succeeded, err := decodeBitmap(encoded)
 		if err != nil {
-			return nil, 0, false, err
+			return RollbackReach{}, err
 		}
 		unseen.Or(roaring.AndNot(succeeded, seen))
 	}
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+	x := m.index
 	var of rolloutRow
-	if !m.readLocked(idKey(keyRollout, rolloutID), &of) {
-		return nil, 0, false, api.Errorf(api.CodeNotFound, "there is no rollout %.128q", rolloutID)
+	if !m.readLocked(idKey(keyRollout, back.RollbackOf), &of) {
+		return RollbackReach{}, api.Errorf(api.CodeNotFound, "there is no rollout %.128q", back.RollbackOf)
 	}
-	for it := unseen.Iterator(); it.HasNext(); {
-		ordinal := it.Next()
-		if a := m.index.assignmentFor(ordinal, of.Artifact); a == nil || a.row.Version == of.Version {
+	for _, ordinal := range unseen.ToArray() {
+		if a := x.assignmentFor(ordinal, of.Artifact); a == nil || a.row.Version == of.Version {
 			have.Add(ordinal)
 		}
 	}
-	can, err := m.index.agentsThatMayHave(m.db, &of)
+	can, err := x.agentsThatMayHave(m.db, &of)
 	if err != nil {
-		return nil, 0, false, err
+		return RollbackReach{}, err
 	}
-	have.And(can)
-	have.And(m.index.all)
-	members, err = encodeBitmap(have)
-	return members, int(have.GetCardinality()), busy, err
+	if back.OnlySelected {
+		can = x.selectAgents(back.Selector)
+	}
+	can.And(x.selectAgents(*cmp.Or(scope, &api.Selector{All: true})))
+	reach := RollbackReach{Holders: roaring.And(have, can), Stuck: roaring.New(), Busy: working.Intersects(can)}
+	planned := rolloutRow{Artifact: of.Artifact, Undoes: of.Version, Index: math.MaxUint64}
+	for _, ordinal := range roaring.And(first, reach.Holders).ToArray() {
+		setMembership(reach.Stuck, ordinal, x.rollbackTarget(&planned, ordinal) == "")
+	}
+	return reach, nil
 }
 
 // installsOf returns the IDs of a rollout and of its follow-ups, which install the same version on agents that missed
-// it. busy reports whether any agent has received a command from these rollouts and has not finished it.
-func (m *Machine) installsOf(rolloutID string) (ids []string, busy bool) {
+// it. working has the agents that have received a command from these rollouts and have not finished it.
+func (m *Machine) installsOf(rolloutID string) (ids []string, working *roaring.Bitmap) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
+	working = roaring.New()
 	for _, id := range m.rolloutIDsLocked() {
 		var row rolloutRow
 		if !m.readLocked(idKey(keyRollout, id), &row) || !CanRollBack(row.Kind) || (id != rolloutID && row.FollowUpOf != rolloutID) {
@@ -148,23 +179,19 @@ func (m *Machine) installsOf(rolloutID string) (ids []string, busy bool) {
 		}
 		ids = append(ids, id)
 		if a := m.index.byID[id]; a != nil {
-			busy = busy || !a.open.IsEmpty()
+			working.Or(a.open)
 		}
 	}
-	return ids, busy
+	return ids, working
 }
 
 // ObservedHolders returns the IDs of up to limit agents that have a version according to observed, in the order in
 // which the agents enrolled. all is the total number of such agents. If among is not nil, only agents in among are
 // considered.
 func (m *Machine) ObservedHolders(among *roaring.Bitmap, limit int, observed ...Holders) (ids []string, all int, err error) {
-	have := roaring.New()
-	for _, o := range observed {
-		some, err := decodeBitmap(o.Have)
-		if err != nil {
-			return nil, 0, err
-		}
-		have.Or(some)
+	have, err := HoldersIn(observed)
+	if err != nil {
+		return nil, 0, err
 	}
 	m.mu.RLock()
 	defer m.mu.RUnlock()

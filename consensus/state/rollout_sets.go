@@ -155,19 +155,14 @@ func (m *Machine) desiredSets(newest *assignment, ordinal uint32, installed stri
 	return out
 }
 
-// CountUnableToRollBack returns the number of agents that have a rollout's patch set but cannot roll it back, because
-// they have installed another set since. holders contains the agents that can roll the set back.
-func (m *Machine) CountUnableToRollBack(rolloutID string, holders *roaring.Bitmap) (agents int) {
+// AgentsChangedBySet returns the agents on which the patch set of a rollout has installed something, and was not rolled
+// back by a command. It is empty for other software.
+func (m *Machine) AgentsChangedBySet(rolloutID string) *roaring.Bitmap {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	a := m.index.assignmentOf(&rolloutRow{ID: rolloutID})
 	if a == nil || !a.isPatchSet() {
-		return 0
+		return roaring.New()
 	}
-	for it := roaring.AndNot(roaring.And(m.index.coveredAgents(a), m.index.all), holders).Iterator(); it.HasNext(); {
-		if m.index.hasInstalledSet(a, it.Next()) {
-			agents++
-		}
-	}
-	return agents
+	return roaring.AndNot(m.index.agentsChangedBy(a), a.failed)
 }

@@ -100,7 +100,12 @@ func (t *tx) overruleRollback(a *assignment) bool {
 	x := t.machine.index
 	held := roaring.New()
 	for _, r := range x.activeRolloutsOf(a) {
-		held.Or(x.undoneIn(r))
+		for _, ordinal := range x.undoneIn(r).ToArray() {
+			// A command that the rollback has cancelled is not held back, although its agent has yet to confirm that.
+			if !t.hasNewRules() || !r.cancelRequested(ordinal) {
+				held.Add(ordinal)
+			}
+		}
 	}
 	if held.IsEmpty() {
 		return false

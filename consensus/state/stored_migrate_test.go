@@ -122,7 +122,10 @@ func TestMigratedAgentUpdateAssignsNothing(t *testing.T) {
 	require.Equal(t, api.RolloutDone, r.rolloutState("r1"))
 	require.Empty(t, r.Assignments())
 	of, _ := r.Rollout("r1")
-	r.must(NewRollback(api.RollbackRequest{ID: "back"}, of, bitmapOf(0, 1)))
+	back, err := NewRollback(api.RollbackRequest{ID: "back"}, of, nil)
+	require.NoError(t, err)
+	back.Members = bitmapOf(0, 1)
+	r.must(back)
 }
 
 // The rollback b1 has changed the assignments when it was created.

@@ -53,6 +53,13 @@ func (r *PrivateRoot) Succeeds(name, version string) Command {
 	return c
 }
 
+// RollBack undoes the agent's last install of an artifact on that agent, and returns the finished command.
+func (r *PrivateRoot) RollBack(name string, flags ...string) Command {
+	r.T.Helper()
+	made := r.Finish(append([]string{"rollout", "rollback", r.LastInstall(r.Agent, name), "--to", "agent:" + r.Agent}, flags...)...)
+	return r.CommandOf(made, r.Agent)
+}
+
 // WantState fails the test, showing the command's reason, unless the command is in the given state.
 func (r *PrivateRoot) WantState(state string, c Command) {
 	r.T.Helper()

@@ -52,6 +52,20 @@ func (m *Mesh) Finish(args ...string) (r Rollout) {
 	return m.AwaitRollout(r.ID)
 }
 
+// LastInstall returns the ID of the newest rollout that has installed an artifact on an agent.
+func (m *Mesh) LastInstall(agent, artifact string) string {
+	m.T.Helper()
+	var commands []api.Command
+	m.RunJSON(&commands, "commands", "--agent", agent, "--artifact", artifact)
+	for _, c := range commands {
+		if c.Kind == api.KindInstall && !c.StartedAt.IsZero() {
+			return c.RolloutID
+		}
+	}
+	m.T.Fatalf("no rollout has installed %s on %s: %+v", artifact, agent, commands)
+	return ""
+}
+
 // AwaitRollout waits for the end of a rollout.
 func (m *Mesh) AwaitRollout(id string) (r Rollout) {
 	m.T.Helper()

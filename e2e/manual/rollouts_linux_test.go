@@ -17,8 +17,8 @@ func steersRollouts(r *reader) {
 	r.open("bundles.md").rest(you)
 	you.run(`redflag rollout create feature --version 3 --to all --watch
 redflag publish feature.tar --name feature --version 4 --type exec
-redflag rollout create feature --version 4 --to all --watch
-redflag rollout create feature --rollback --to all --watch`)
+redflag rollout create feature --version 4 --to all --rollout-id feature-4 --watch
+redflag rollout rollback feature-4 --watch`)
 	r.open("modules.md").rest(you)
 	r.open("windows.md").rest(you)
 	runsAService(you, kiosk)
@@ -49,7 +49,7 @@ redflag rollout create feature --rollback --to all --watch`)
 
 func rollsOutAndBack(you, kiosk *machine) {
 	you.run(`for v in 1.2.0 1.3.0 1.4.0; do echo $v >app.bin; redflag publish app.bin --name app --version $v; done
-for v in 1.2.0 1.3.0; do redflag rollout create app --version $v --to all --watch; done
+for v in 1.2.0 1.3.0; do redflag rollout create app --version $v --to all --rollout-id app-$v --watch; done
 redflag artifacts show app 1.4.0`)
 	p := you.open("rollouts.md")
 	tonight := rolloutIn(p.with("mon-fri", closedDay()).through("--window", you))
@@ -72,7 +72,7 @@ redflag artifacts show app 1.4.0`)
 	require.Contains(you.t, p.with("r-01K9", now).through("rollout rollback", you), "redflag rollout abort "+tonight)
 	const installed = "cat /var/lib/redflag-agent/artifacts/app/current/app.bin"
 	require.Equal(you.t, "1.3.0", kiosk.run(installed))
-	you.run("redflag rollout create app --rollback --to agent:kiosk-17 --watch")
+	p.with("r-01M2", "app-1.3.0").through("--to agent:kiosk-17", you)
 	require.Equal(you.t, "1.2.0", kiosk.run(installed))
 }
 

@@ -95,7 +95,6 @@ func TestFixBetweenPatchDays(t *testing.T) {
 	require.Contains(t, m.Sh("redflag rollout create --dry-run --to all "+report.Steps[0].Rollout.Version), "this rollout cannot halt")
 
 	require.Contains(t, second.printed(), "do not abort it")
-	require.Contains(t, m.Sh("redflag rollout create patches --rollback --dry-run --to agent:till"), "other machines still get that set")
 
 	t.Log("nothing is left to do, also by the name of the source")
 	require.Regexp(t, `(?s)None of 2 machines is missing an update for CVE-2027-1001, tls.*The oldest scan was`, m.Run("patches", "fix", "CVE-2027-1001", "tls"))

@@ -155,6 +155,5 @@ func TestPolicyDownloadsBeforeTheWindow(t *testing.T) {
 // rollBackPatches returns the machine to the versions before its patch set.
 func rollBackPatches(r *harness.PrivateRoot) {
 	r.T.Helper()
-	made := r.Finish("rollout", "create", "patches", "--rollback", "--to", "agent:"+r.Agent, "--no-retry")
-	r.WantState("succeeded", r.CommandOf(made, r.Agent))
+	r.WantState("succeeded", r.RollBack("patches", "--no-retry"))
 }

@@ -110,10 +110,10 @@ func TestRollbackOfRealUpdates(t *testing.T) {
 		r.WantState("succeeded", c)
 		return c
 	}
-	require.Len(t, pending, succeeds("--version", "2027.1").Log.Patches.Installed)
+	require.Len(t, pending, succeeds("create", "2027.1").Log.Patches.Installed)
 	t.Logf("%d updates installed; the state has %d lines, and its diff %d", len(pending), len(before), len(differences(before, stateOf(r))))
 
-	succeeds("--rollback")
+	succeeds("rollback", r.LastInstall(r.Agent, "patches"))
 	require.Empty(t, differences(before, stateOf(r)), "after the rollback")
 
 	questions := upgradeByHand(twin)
@@ -161,7 +161,7 @@ func TestRealPackagesFailWithTheirSiblings(t *testing.T) {
 	rollOut := func(only string) harness.Command {
 		set := newSet()
 		r.Approve(set, "--to", "agent:server", "--only", only, "--reboot", "never")
-		return finishSlowly(r, "--version", set)
+		return finishSlowly(r, "create", set)
 	}
 	var tried []string
 	for _, name := range append(usual, slices.Sorted(maps.Keys(siblings))...) {
@@ -196,11 +196,11 @@ func TestRealPackagesFailWithTheirSiblings(t *testing.T) {
 	require.Equal(t, usual[:2], tried[:2], "this needs a Debian release with updates of both")
 }
 
-// finishSlowly is PrivateRoot.RollOut of patches with the patience that real packages need.
+// finishSlowly runs a subcommand of rollout for the machine, with the patience that real packages need.
 func finishSlowly(r *harness.PrivateRoot, args ...string) harness.Command {
 	r.T.Helper()
 	var made harness.Rollout
-	r.RunJSON(&made, append([]string{"rollout", "create", "patches", "--to", "agent:" + r.Agent, "--no-retry"}, args...)...)
+	r.RunJSON(&made, slices.Concat([]string{"rollout"}, args, []string{"--to", "agent:" + r.Agent, "--no-retry"})...)
 	r.Within(upgradeTime, "the rollout ends", func() bool {
 		r.RunJSON(&made, "rollout", "show", made.ID)
 		return made.State == "done" || made.State == "halted"

@@ -83,7 +83,7 @@ func TestKernelReturnsWithRPM(t *testing.T) {
 			require.Equal(t, 2, strings.Count(preview, "a rollback cannot undo"), preview)
 			r.Succeeds("patches", set)
 
-			back := r.CommandOf(r.Finish("rollout", "create", "patches", "--rollback", "--to", "agent:"+r.Agent), r.Agent)
+			back := r.RollBack("patches")
 			r.WantState("failed", back)
 			require.Contains(t, back.Failure.Message, "could not be restored: tool 1.0-1;")
 			require.Equal(t, "added-2.0 kernel-core-1.0 kernel-modules-1.0 shop-1.0 tool-2.0", rpms(r))
@@ -114,7 +114,7 @@ func TestKernelReturnsAfterAFailedCheck(t *testing.T) {
 			s.BuildFile("driver", "1.0", nil)
 			r.Write("/root/driver.rpm", string(harness.Must(os.ReadFile(s.Dir+"/www"+s.RPM("driver", "1.0")))), 0o644)
 			r.Must("rpm --install /root/driver.rpm")
-			back := r.CommandOf(r.Finish("rollout", "create", "patches", "--rollback", "--to", "agent:"+r.Agent), r.Agent)
+			back := r.RollBack("patches")
 			r.WantState("failed", back)
 			require.Contains(t, back.Log.Stdout, "is needed by (installed) driver")
 			require.Contains(t, rpms(r), "kernel-core-2.0 kernel-modules-1.0 kernel-modules-2.0 shop-1.0")

@@ -104,7 +104,7 @@ func TestRollbackUnderSecureBoot(t *testing.T) {
 	r.Succeeds("patches", set)
 	require.True(t, machineStarts(), "with the set")
 
-	back := r.CommandOf(r.Finish("rollout", "create", "patches", "--rollback", "--to", "agent:"+r.Agent), r.Agent)
+	back := r.RollBack("patches")
 	r.WantState("succeeded", back)
 	require.Contains(t, back.Log.Stdout, "not rolled back, because the firmware may refuse")
 	require.Equal(t, "1.0 install ok installed", r.Dpkg("shop"))

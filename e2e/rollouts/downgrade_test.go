@@ -21,7 +21,7 @@ func TestOlderVersionIsRefused(t *testing.T) {
 	m.Publish("2.0.0", second)
 	m.Eventually("the agent is there", func() bool { return strings.Contains(m.Run("agents"), "a1") })
 	m.RollOut("--version", "1.0.0", "--to", "all")
-	m.RollOut("--version", "2.0.0", "--to", "all")
+	update := m.RollOut("--version", "2.0.0", "--to", "all")
 
 	r := m.RollOut("--version", "1.0.0", "--to", "all")
 	c := m.CommandOf(r, "a1")
@@ -29,7 +29,7 @@ func TestOlderVersionIsRefused(t *testing.T) {
 	require.Equal(t, "downgrade", c.Failure.Class)
 	require.Equal(t, string(second), m.Installed("a1"))
 
-	r = m.RollOut("--rollback", "--to", "all")
+	r = m.Finish("rollout", "rollback", update.ID)
 	require.Equal(t, 1, r.Counts["succeeded"]+r.Counts["rolled_back"])
 	require.Equal(t, string(first), m.Installed("a1"))
 

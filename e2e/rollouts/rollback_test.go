@@ -41,9 +41,9 @@ func TestRollbackReachesEveryMachine(t *testing.T) {
 	})
 
 	// There is no version before the first one: every machine keeps it, and a new one gets it.
-	out, _, _ = m.Try("rollout", "rollback", "r1", "--rollout-id", "b1", "--no-retry", "--watch")
-	require.Contains(t, out, "there is no version of app before the current one")
-	require.Contains(t, out, "4 still have app 1.0.0: a1, a2, added, late")
+	_, refusal, err := m.Try("rollout", "rollback", "r1", "--to", "agent:a1,a2,late")
+	require.Error(t, err)
+	require.Contains(t, refusal, "there is no version before app 1.0.0 on 3 machines")
 	start("last")
 	m.Eventually("the version is still assigned", func() bool { return m.Has("last", "1.0.0") })
 }

@@ -130,7 +130,11 @@ func (s *story) follow(advice string) string {
 	if names(advice, "rollback") {
 		advice += fmt.Sprint(" --rollout-id advised-", len(s.orders))
 	}
-	return must(s.redflag(words(advice)[1:]))
+	output := must(s.redflag(words(advice)[1:]))
+	if instead := remedy.FindString(output); instead != "" && strings.Contains(output, simtest.FailureMark) && names(advice, "rollback") {
+		return s.follow(instead) // no machine can go back
+	}
+	return output
 }
 
 // endWait follows the advice for a wait, and says what is wrong if the wait lasts.

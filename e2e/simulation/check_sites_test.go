@@ -103,7 +103,7 @@ func (j *judge) checkRollbacksCome(m *machine) {
 		free := time.Duration(0)
 		for at := o.at; at.Before(time.Now()); at = at.Add(step) {
 			all := m.before(artifact, at)
-			has := len(all) > 1 && all[0].Succeeded() && all[len(all)-1].order == o.undoes && all[len(all)-1].Succeeded()
+			has := (!o.selects || j.matches(o.to, m.Name, o.at)) && len(all) > 1 && all[0].Succeeded() && all[len(all)-1].order == o.undoes && all[len(all)-1].Succeeded()
 			own, _ := j.windowsOf(m, at)
 			newer := slices.ContainsFunc(j.orders, func(n *order) bool {
 				return n != o && n.release.Artifact == artifact && n.at.After(o.undoes.at) && n.at.Before(at)

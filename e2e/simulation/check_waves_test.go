@@ -44,6 +44,20 @@ func (j *judge) checkReturn(c *change) {
 	}
 }
 
+// checkSelected requires that a rollback with --to changes only selected machines, and keeps its version from them.
+func (j *judge) checkSelected(c *change) {
+	o, m := c.order, c.on
+	if o.selects && !j.matches(o.to, m.Name, o.at) && !j.matches(o.to, m.Name, c.Began) {
+		j.began(ruleSelected, c, "although it did not match %s", o.to)
+	}
+	for _, back := range j.orders {
+		keptAway := back.selects && back.undoes == o && j.matches(back.to, m.Name, back.at) && j.matches(back.to, m.Name, c.Began)
+		if keptAway && j.heard(m, back.at, c.Began) && !j.retried(o, m, back.at, c.Began) {
+			j.began(ruleSelected, c, "although %s had selected it", back.id)
+		}
+	}
+}
+
 // members returns the machines that an order has selected when it was typed.
 func (j *judge) members(o *order) []*machine {
 	return slices.DeleteFunc(slices.Clone(j.machines), func(m *machine) bool { return !j.matches(o.to, m.Name, o.at) })

@@ -40,6 +40,7 @@ type order struct {
 	release *simtest.Release
 	undoes  *order // set for a rollback
 	to      api.Selector
+	selects bool   // a rollback has its own --to
 	policy  string // empty for a person
 
 	waves                  []api.Wave
@@ -100,7 +101,12 @@ func (op *operator) typed(cmd *cobra.Command) {
 		if o.inherits = !cmd.Flags().Changed("per-site"); o.inherits {
 			o.perSite = undone.perSite
 		}
-		undone.stop(aborted)
+		if o.selects = cmd.Flags().Changed("to"); o.selects {
+			o.to = must(api.ParseSelector(must(cmd.Flags().GetStringArray("to"))...))
+		}
+		if !op.leavesMachines(o) {
+			undone.stop(aborted)
+		}
 	case "patches approve":
 		if op.fleet.PatchSet(args[0]) != nil {
 			op.approved[args[0]] = now
@@ -135,6 +141,14 @@ func (op *operator) typed(cmd *cobra.Command) {
 		maps.Copy(labels, set)
 		op.labels[args[0]] = append(op.labels[args[0]], labelled{now, labels})
 	}
+}
+
+// leavesMachines reports whether a new rollback leaves out a machine of the order that it undoes.
+func (op *operator) leavesMachines(back *order) bool {
+	return back.selects && slices.ContainsFunc(op.fleet.Machines, func(m *simtest.Machine) bool {
+		of := back.undoes
+		return (op.matches(of.to, m.Name, of.at) || op.matches(of.to, m.Name, back.at)) && !op.matches(back.to, m.Name, back.at)
+	})
 }
 
 func must[T any](v T, err error) T {

@@ -29,6 +29,8 @@ const (
 	ruleCycle   rule = "cycles"
 	rulePerson  rule = "remedies"
 
+	ruleSelected rule = "selected rollbacks"
+
 	ruleWindow   rule = "windows"
 	ruleFreeze   rule = "freezes"
 	ruleHold     rule = "holds"
@@ -67,6 +69,8 @@ var rules = map[rule]string{
 	ruleReturn:  "A machine gets a version that it has rolled back only from a rollout that was created or resumed after that.",
 	ruleCycle:   "Waits form no cycle.",
 	rulePerson:  "Each wait for a person has an open event, which names a command that ends it.",
+
+	ruleSelected: "A rollback with --to changes only selected machines, and its rollout brings the version to none of them afterwards.",
 
 	ruleWindow:   "No change begins outside a window.",
 	ruleFreeze:   "Only rollbacks and urgent installs begin during a freeze.",

@@ -185,7 +185,7 @@ func (r released) checkInstall() {
 func (r released) checkRollback() {
 	previous := r.appFile("kiosk-1", "versions/1.0.0")
 	require.NotEqual(r.T, previous, r.appFile("kiosk-1", "current"))
-	r.Run("rollout", "create", "app", "--rollback", "--to", "agent:kiosk-1", "--no-retry", "--watch")
+	r.Run("rollout", "rollback", r.LastInstall("kiosk-1", "app"), "--to", "agent:kiosk-1", "--no-retry", "--watch")
 	require.Equal(r.T, previous, r.appFile("kiosk-1", "current"))
 }
 

@@ -45,7 +45,7 @@ func TestAgentRollsBackWhatAReleasedOneInstalled(t *testing.T) {
 	r.WantState("succeeded", m.CommandOf(m.Finish("agents", "update", "--version", "9.0.0", "--to", "all"), r.Agent))
 	require.Equal(t, versionOf(m), m.AgentView(r.Agent).Presence.Version)
 	for _, artifact := range []string{"till", "patches"} {
-		r.WantState("succeeded", m.CommandOf(m.Finish("rollout", "create", artifact, "--rollback", "--to", "all", "--no-retry"), r.Agent))
+		r.WantState("succeeded", r.RollBack(artifact, "--no-retry"))
 	}
 	require.Equal(t, "shop=1.0 till=1.0 of 1.0", r.Must(installed))
 }

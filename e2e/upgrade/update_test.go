@@ -72,7 +72,7 @@ func updateAgents(t *testing.T, releases ...string) {
 		require.Equal(t, m.release, m.awaitPoll(versionOf(f.Mesh)).StartedBy)
 	}
 	f.awaitAll(api.StateSucceeded, patches)
-	f.awaitAll(api.StateSucceeded, f.create("rollout", "create", "app", "--rollback"))
+	f.awaitAll(api.StateSucceeded, f.create("rollout", "rollback", f.LastInstall(f.machines[0].Agent, "app")))
 	for _, m := range f.machines {
 		require.Equal(t, "2.0 install ok installed", m.Dpkg("shop"), m.Agent)
 		require.Equal(t, "app 1", m.app(), m.Agent)

@@ -116,16 +116,24 @@ type Version struct {
 
 // holders returns which agents this node has seen, and which of them have a version.
 func (g *Registry) holders(v Version) (state.Holders, error) {
-	var have, seen []string
+	var have, seen, first []string
 	for id, p := range g.Here() {
 		seen = append(seen, id)
-		if slices.ContainsFunc(p.Installed, func(in api.Installed) bool { return in.Name == v.Artifact && in.Version == v.Version }) {
-			have = append(have, id)
+		i := slices.IndexFunc(p.Installed, func(in api.Installed) bool { return in.Name == v.Artifact && in.Version == v.Version })
+		if i < 0 {
+			continue
+		}
+		have = append(have, id)
+		if p.Installed[i].Previous == "" {
+			first = append(first, id)
 		}
 	}
 	var out state.Holders
 	var err error
 	if out.Have, err = g.replica.State().AgentSet(have); err != nil {
+		return out, err
+	}
+	if out.First, err = g.replica.State().AgentSet(first); err != nil {
 		return out, err
 	}
 	out.Seen, err = g.replica.State().AgentSet(seen)

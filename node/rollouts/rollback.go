@@ -1,15 +1,21 @@
 package rollouts
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/RoaringBitmap/roaring/v2"
 
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/base/telemetry"
+	"redflag/internal/wire/ownversion"
+	"redflag/node/access"
 	"redflag/node/presence"
 	"redflag/node/view"
 	"redflag/node/web"
@@ -21,69 +27,186 @@ const maxNamed = 100
 // maxWarnings limits how many other rollouts a rollback warns about.
 const maxWarnings = 10
 
-// RollBack creates a rollout that restores the previous version on all agents that have this rollout's version,
-// whichever command installed it. It first aborts this rollout if it has not finished.
+// RollBack creates a rollout that restores the previous version on the agents that have this rollout's version,
+// whichever command installed it. Unless the request selects agents, it first aborts this rollout if it has not finished.
 // An agent that turns up with the version later is rolled back by a follow-up.
 func (ro *Rollouts) RollBack(r *http.Request, req api.RollbackRequest) (any, error) {
-	if err := req.Plan.Validate(); err != nil {
-		return nil, err
-	}
-	of, err := ro.steered(r.Context(), r.PathValue("id"))
+	ctx := r.Context()
+	of, err := ro.undoable(ctx, r.PathValue("id"), req)
 	if err != nil {
 		return nil, err
 	}
-	if !state.CanRollBack(of.Kind) {
-		return nil, api.Errorf(api.CodeConflict, "rollout %s has the kind %s: only the kinds %s and %s can be rolled back", of.ID, of.Kind, api.KindInstall, api.KindUpdateAgent).
-			WithHint("to install a version again: redflag rollout create ARTIFACT --version VERSION")
-	}
-	if of, err = ro.replica.Rollout(ro.replica.State().RolloutToUndo(of.ID)); err != nil {
+	entry, err := state.NewRollback(req, of, access.OperatorOf(ctx).Scope)
+	if err != nil {
 		return nil, err
 	}
-	if of.NoRollback {
-		return nil, api.Errorf(api.CodeConflict, "patch set %s is a release upgrade, which has no rollback", of.Version).
-			WithHint("keep it from further machines with redflag rollout abort %s; repair the others, or restore their snapshots", of.ID)
-	}
-	if err := ro.checkPlan(r.Context(), state.NewRollback(req, of, nil)); err != nil { // a refusal must not abort the rollout
+	// All refusals come first, because they must not abort the rollout.
+	if err := ro.checkPlan(ctx, entry); err != nil {
 		return nil, err
 	}
-	steers := ro.replica.State().StillAssigns(of.ID) // then the rollback at least keeps the version from further machines
-	if !of.State.Ended() {
-		if _, err := ro.replica.Propose(r.Context(), state.TypeCancelRollout, state.CancelRollout{ID: of.ID}); err != nil {
+	found, err := ro.findVersion(ctx, entry, of)
+	if err != nil {
+		return nil, err
+	}
+	if _, repeated := ro.replica.State().Rollout(entry.ID); !repeated {
+		if err := ro.checkChanges(entry, of, found); err != nil {
 			return nil, err
 		}
 	}
-	observed, err := ro.presence.Holders(r.Context(), presence.Version{Artifact: of.Artifact, Version: of.Version})
+	if !entry.OnlySelected && !of.State.Ended() {
+		if _, err := ro.replica.Propose(ctx, state.TypeCancelRollout, state.CancelRollout{ID: of.ID}); err != nil {
+			return nil, err
+		}
+		if found, err = ro.findVersion(ctx, entry, of); err != nil { // machines may have finished meanwhile
+			return nil, err
+		}
+	}
+	if entry.Members, err = state.EncodeAgents(found.Holders); err != nil {
+		return nil, err
+	}
+	warnings := append(ro.foresee(entry, found.Holders, time.Now()), withoutFailureLimit(entry)...)
+	warnings = append(warnings, ro.rollbackWaits(ctx, &entry, found.Holders)...)
+	if !found.covered.IsEmpty() {
+		warnings = append(warnings, ro.keepTheSet(of, found))
+	}
+	created, err := ro.addRollout(ctx, entry)
 	if err != nil {
 		return nil, err
 	}
-	members, _, busy, err := ro.replica.State().HoldersOf(of.ID, observed...)
-	if err != nil {
-		return nil, err
+	ro.addRemaining(ctx, &created)
+	if entry.OnlySelected {
+		warnings = append(ro.replica.Unknown(ctx, entry.Selector), warnings...)
 	}
-	members, agents, err := ro.ownOf(r.Context(), members)
-	if err != nil {
-		return nil, err
+	if entry.OnlySelected && ro.replica.State().StillAssigns(of.ID) {
+		warnings = append(warnings, fmt.Sprintf("machines that you have not selected still get %s %s, also new ones; to undo it everywhere: redflag rollout rollback %s", of.Artifact, of.Version, of.ID))
 	}
-	if agents == 0 && !busy && !steers {
-		return nil, api.Errorf(api.CodeConflict, "no agent has %s %s of rollout %s: there is nothing to roll back", of.Artifact, of.Version, of.ID)
-	}
-	holders, err := state.DecodeAgents(members)
-	if err != nil {
-		return nil, err
-	}
-	entry := state.NewRollback(req, of, members)
-	warnings := append(ro.foresee(entry, holders, time.Now()), withoutFailureLimit(entry)...)
-	warnings = append(warnings, ro.rollbackWaits(r.Context(), &entry, holders)...)
-	if n := ro.replica.State().CountUnableToRollBack(of.ID, holders); n > 0 {
-		warnings = append(warnings, fmt.Sprintf("%d of the machines with the set %s keep its packages: they have installed another set since, and only the last one can be rolled back", n, of.Version))
-	}
-	created, err := ro.addRollout(r.Context(), entry)
-	if err != nil {
-		return nil, err
-	}
-	ro.addRemaining(r.Context(), &created)
-	web.Warn(r.Context(), append(warnings, ro.stillInstalling(r.Context(), of, "abort")...)...)
+	web.Warn(ctx, append(warnings, ro.stillInstalling(ctx, of, "abort")...)...)
 	return created, nil
+}
+
+// undoable returns the rollout that a request undoes, or why it must not. Operators with a scope can undo a wider rollout
+// only on machines that they select.
+func (ro *Rollouts) undoable(ctx context.Context, id string, req api.RollbackRequest) (api.Rollout, error) {
+	if err := req.Plan.Validate(); err != nil {
+		return api.Rollout{}, err
+	}
+	of, err := view.Of(ctx, ro.replica).Rollout(id)
+	switch {
+	case err != nil:
+	case req.Selector == nil:
+		if !ro.replica.State().IsControllable(id, access.OperatorOf(ctx).Scope) {
+			err = api.Errorf(api.CodeDenied, "%s belongs to a rollout that reaches agents outside of your scope", id).
+				WithHint("roll back your own machines with --to all, or ask an operator without a scope")
+		}
+	default:
+		err = req.Selector.Validate()
+	}
+	if err != nil {
+		return of, err
+	}
+	if !state.CanRollBack(of.Kind) {
+		return of, api.Errorf(api.CodeConflict, "rollout %s has the kind %s: only the kinds %s and %s can be rolled back", of.ID, of.Kind, api.KindInstall, api.KindUpdateAgent).
+			WithHint("to install a version again: redflag rollout create ARTIFACT --version VERSION")
+	}
+	if of, err = ro.replica.Rollout(ro.replica.State().RolloutToUndo(of.ID)); err == nil && of.NoRollback {
+		return of, api.Errorf(api.CodeConflict, "patch set %s is a release upgrade, which has no rollback", of.Version).
+			WithHint("keep it from further machines with redflag rollout abort %s; repair the others, or restore their snapshots", of.ID)
+	}
+	return of, err
+}
+
+// versionFound says where the version of a rollout is, among the machines of its rollback.
+type versionFound struct {
+	state.RollbackReach
+	// covered has the machines that keep the packages of a patch set, because another set has followed it.
+	covered *roaring.Bitmap
+}
+
+func (ro *Rollouts) findVersion(ctx context.Context, back state.CreateRollout, of api.Rollout) (found versionFound, err error) {
+	st, scope := ro.replica.State(), access.OperatorOf(ctx).Scope
+	observed, err := ro.presence.Holders(ctx, presence.Version{Artifact: of.Artifact, Version: of.Version})
+	if err != nil {
+		return found, err
+	}
+	if found.RollbackReach, err = st.ReachOf(back, scope, observed...); err != nil {
+		return found, err
+	}
+	found.covered = roaring.And(st.AgentsChangedBySet(of.ID), st.Selected(back.Selector))
+	found.covered.AndNot(found.Holders)
+	if found.covered.IsEmpty() {
+		return found, nil
+	}
+	found.covered.And(st.Selected(*cmp.Or(scope, &api.Selector{All: true})))
+	repaired, err := ro.holdersOf(ctx, of.Artifact, ownversion.Before(of.Version))
+	if err == nil {
+		found.covered.AndNot(repaired)
+	}
+	return found, err
+}
+
+// holdersOf returns the agents that have a version according to their last polls.
+func (ro *Rollouts) holdersOf(ctx context.Context, artifact, version string) (*roaring.Bitmap, error) {
+	observed, err := ro.presence.Holders(ctx, presence.Version{Artifact: artifact, Version: version})
+	if err != nil {
+		return nil, err
+	}
+	return state.HoldersIn(observed)
+}
+
+// checkChanges refuses a rollback that can take the version off no machine. It accepts one that finds the version nowhere,
+// such as after machines have undone it by themselves, if that ends the rollout: then no machine is left with the version.
+func (ro *Rollouts) checkChanges(back state.CreateRollout, of api.Rollout, found versionFound) error {
+	goesOn := ro.replica.State().StillAssigns(of.ID)
+	stop := ""
+	if goesOn {
+		stop = "; to keep it from further machines: redflag rollout abort " + of.ID
+	}
+	switch {
+	case found.Busy, found.Holders.GetCardinality() > found.Stuck.GetCardinality():
+		return nil
+	case !found.Stuck.IsEmpty():
+		return api.Errorf(api.CodeConflict, "nothing was rolled back: there is no version before %s %s on %s", of.Artifact, of.Version, ro.machines(found.Stuck)).
+			WithHint("publish a corrected version, and roll that out%s", stop)
+	case !found.covered.IsEmpty():
+		return api.Errorf(api.CodeConflict, "nothing was rolled back: %s", ro.keepTheSet(of, found)).
+			WithHint("approve a set with a corrected version, or install the old version of the bad package by hand and exclude the new one with redflag patches exclude%s", stop)
+	case back.OnlySelected:
+		return api.Errorf(api.CodeConflict, "none of the machines of %q has %s %s: there is nothing to roll back", back.Selector.String(), of.Artifact, of.Version).
+			WithHint("redflag agents shows the version of each machine%s", stop)
+	case !goesOn:
+		return api.Errorf(api.CodeConflict, "no agent has %s %s of rollout %s: there is nothing to roll back", of.Artifact, of.Version, of.ID).
+			WithHint("redflag desired shows the rollouts of the versions that machines have")
+	}
+	return nil
+}
+
+func (ro *Rollouts) keepTheSet(of api.Rollout, found versionFound) string {
+	return fmt.Sprintf("the packages of the set %s stay on %s, because another set has followed it, and only the last one can be rolled back", of.Version, ro.machines(found.covered))
+}
+
+// checkOneVersion refuses a rollback that names no rollout if its machines have different versions. It would take each
+// machine back by one version, also those that never had the bad one.
+func (ro *Rollouts) checkOneVersion(ctx context.Context, e state.CreateRollout) error {
+	st := ro.replica.State()
+	if _, repeated := st.Rollout(e.ID); repeated || e.Kind != api.KindRollback {
+		return nil
+	}
+	selected := st.Selected(e.Selector)
+	var found []string
+	for _, version := range st.AssignedVersions(e.Artifact) {
+		holders, err := ro.holdersOf(ctx, e.Artifact, version)
+		if err != nil {
+			return err
+		}
+		if holders.Intersects(selected) {
+			found = append(found, version+" on "+ro.machines(roaring.And(holders, selected)))
+		}
+		if len(found) > 1 {
+			return api.Errorf(api.CodeConflict, "the selected machines have different versions of %s: %s", e.Artifact, strings.Join(found, ", and ")).
+				WithHint("name the rollout of the bad version: redflag rollout rollback ID --to MACHINES")
+		}
+	}
+	return nil
 }
 
 // stillInstalling warns about other rollouts that bring machines the version of one that was stopped: such as one that

@@ -110,7 +110,7 @@ func (ro *Rollouts) Create(r *http.Request, req api.CreateRolloutRequest) (any, 
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(ro.checkVisible(r.Context(), entry), ro.checkPlan(r.Context(), entry)); err != nil {
+	if err := cmp.Or(ro.checkVisible(r.Context(), entry), ro.checkPlan(r.Context(), entry), ro.checkOneVersion(r.Context(), entry)); err != nil {
 		return nil, err
 	}
 	entry.Renews = state.MayRenew(entry)

@@ -54,7 +54,7 @@ func (ro *Rollouts) Routes() []web.Route {
 			In: api.ChangeRolloutRequest{}, Out: api.Rollout{},
 		}},
 		{Pattern: "POST /v1/rollouts/{id}/rollback", Caller: web.Operators, Sight: web.Scoped, Handler: web.WithBody(ro.RollBack), Doc: web.Doc{
-			ID: "rollBackRollout", Summary: "Abort a rollout, and return all agents on which it succeeded to the previous version",
+			ID: "rollBackRollout", Summary: "Return the agents that have the version of a rollout to the previous version, and end the rollout for them",
 			In: api.RollbackRequest{}, Out: api.Rollout{},
 		}},
 		{Pattern: "POST /v1/rollouts/{id}/retry", Caller: web.Operators, Sight: web.Scoped, Handler: web.WithBody(ro.Retry), Doc: web.Doc{

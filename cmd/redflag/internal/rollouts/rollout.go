@@ -43,7 +43,7 @@ func newRolloutCommand() *cobra.Command {
 func newRolloutCreate() *cobra.Command {
 	req := api.CreateRolloutRequest{}
 	var to []string
-	var rollback, watch, yes, dry bool
+	var watch, yes, dry bool
 	var plan planFlags
 	kind := string(api.KindInstall)
 	cmd := &cobra.Command{
@@ -67,9 +67,6 @@ To reboot machines, update their agents or run a script, see redflag agents --he
 				return err
 			}
 			req.Kind = api.Kind(kind)
-			if rollback {
-				req.Kind = api.KindRollback
-			}
 			if len(args) == 1 {
 				req.Artifact = args[0]
 			} else if req.Kind.NeedsArtifact() {
@@ -86,7 +83,6 @@ To reboot machines, update their agents or run a script, see redflag agents --he
 				return err
 			}
 			warnCannotHalt(cmd, &req)
-			warnSetGoesOn(cmd, &req)
 			if dry {
 				return dryRun(cmd, req, to)
 			}
@@ -101,7 +97,6 @@ To reboot machines, update their agents or run a script, see redflag agents --he
 	f.StringVar(&req.Version, "version", "", "version to install")
 	f.StringVar(&kind, "kind", kind, "kind of command: install, scan (for a scan with waves, a window or a reason) or collect_specs")
 	f.BoolVar(&req.AllowUnknownKind, "allow-unknown-kind", false, "allow a kind that this version does not know, for newer agents")
-	f.BoolVar(&rollback, "rollback", false, "return the selected machines to the version that each had before; to undo a rollout, use redflag rollout rollback")
 	f.BoolVar(&watch, "watch", false, watchHelp)
 	f.BoolVar(&dry, "dry-run", false, "create nothing, but show each site's estimated download and its duration, whether it fits into the monthly data cap, and any warnings")
 	f.BoolVar(&yes, "yes", false, yesRebootHelp)

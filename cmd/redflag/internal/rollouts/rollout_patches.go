@@ -28,15 +28,6 @@ func warnCannotHalt(cmd *cobra.Command, req *api.CreateRolloutRequest) {
 		"to test the set on a canary first, use --wave label:ring=canary --soak 30m")
 }
 
-// warnSetGoesOn warns that the rollback of patches on some machines does not end their set.
-func warnSetGoesOn(cmd *cobra.Command, req *api.CreateRolloutRequest) {
-	undoesSets := req.Kind == api.KindRollback && req.Artifact == api.PatchesArtifact
-	if undoesSets && !req.Selector.Contains(api.Selector{All: true}) {
-		cli.Warn(cmd, "unless this rollback has all machines of a patch set, other machines still get that set, also new ones",
-			"to end the set for all machines, use redflag rollout rollback ID")
-	}
-}
-
 func selection(s api.Selector) url.Values { return url.Values{"select": strings.Fields(s.String())} }
 
 // oldCodeAfter returns the machines that run replaced code after the install or the rollback of a patch set or a deb,

@@ -33,8 +33,9 @@ That also works after an abort, a rollback or a withdrawal; the rollout itself t
 
 	back := api.RollbackRequest{}
 	var plan planFlags
+	var to []string
 	rollback := rolloutAction("rollback ID", "Abort a rollout, and return all agents that have its version to the previous version",
-		"  redflag rollout rollback r-01K9 --watch\n  redflag rollout rollback r-01K9 --wave 10% --success-threshold 95", "rollback",
+		"  redflag rollout rollback r-01K9 --watch\n  redflag rollout rollback r-01K9 --to agent:kiosk-17\n  redflag rollout rollback r-01K9 --wave 10% --success-threshold 95", "rollback",
 		func(string) any { return &back })
 	plan.add(rollback)
 	rollback.Long = `Abort a rollout, and return all agents that have its version to the previous version.
@@ -42,16 +43,27 @@ That also works after an abort, a rollback or a withdrawal; the rollout itself t
 This includes agents that got the version later, and those that turn up with it after the rollback,
 for example because they were off. An agent that never had the previous version downloads it. Where no
 earlier version is known, agents keep what they have. "redflag rollout show" lists the agents that
-still have the version.
+still have the version. If no agent can go back, the command is refused, and aborts nothing.
+
+With --to, only those of the selected agents that have the version go back. The rollout then ends for
+the selected agents, and goes on for its others.
 
 The rollback keeps the rollout's --per-site and --per-label, unless you give others or --per-site 0.
 It keeps nothing else of its plan, such as its --window. But each machine waits for its own maintenance
 window, and the command then says how to open it.` + blocksHelp
 	rollback.Flags().StringVar(&back.ID, "rollout-id", "", rolloutIDHelp)
+	rollback.Flags().StringArrayVar(&to, "to", nil, "roll back only these machines: region:NAME, label:KEY=VALUE, agent:ID or all; may be repeated (default: the machines of the rollout)")
 	rollback.Flags().Bool("watch", false, watchHelp)
 	rollback.PreRunE = func(*cobra.Command, []string) (err error) {
 		if back.ID == "" {
 			back.ID = "r-" + ulid.Make().String()
+		}
+		if len(to) > 0 {
+			selector, err := api.ParseSelector(to...)
+			if err != nil {
+				return err
+			}
+			back.Selector = &selector
 		}
 		back.Plan, err = plan.plan()
 		return err

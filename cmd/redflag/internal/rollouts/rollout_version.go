@@ -34,7 +34,7 @@ func completeVersion(cmd *cobra.Command, req *api.CreateRolloutRequest) error {
 		req.Artifact, req.Version = api.PatchesArtifact, req.Artifact
 		return nil
 	case len(artifacts.VersionsOf(all, req.Artifact)) > 0:
-		return cli.Usagef("missing --version\n  next: %s; to return to the previous version instead, use --rollback", artifacts.WhatIsPublished(all, req.Artifact))
+		return cli.Usagef("missing --version\n  next: %s; to return to the previous version instead, use redflag rollout rollback", artifacts.WhatIsPublished(all, req.Artifact))
 	}
 	return cli.Usagef("no rollout was created: the software or patch set %q does not exist%s\n  next: redflag artifacts lists what exists; add your own software with redflag publish, or a patch set with redflag patches approve",
 		req.Artifact, cli.DidYouMean(req.Artifact, "", append(sets, cli.NamesOf(all, cli.ArtifactName)...)))

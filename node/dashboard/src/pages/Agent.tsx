@@ -24,6 +24,7 @@ import { Page } from '../ui/Page';
 import { NextStep, Prose } from '../ui/Prose';
 import { Ready } from '../ui/Readiness';
 import { RollOut } from '../ui/RollOut';
+import { assigns } from '../ui/RolloutTable';
 import { Missing, ScanButton } from '../ui/Scan';
 import { Labels } from '../ui/Selectors';
 import { ProblemNote, Settled } from '../ui/Settled';
@@ -183,10 +184,16 @@ function InstalledTable({ agent }: { agent: Agent }) {
 
 function RollBack({ agent, installed: i }: { agent: Agent; installed: Installed }) {
   const navigate = useNavigate();
+  const rollouts = useQuery(queries.rollouts());
+  const desired = useQuery(queries.desiredOf(agent.id));
+  const ofVersion = (rollouts.data ?? []).filter((r) => assigns(r) && r.artifact === i.name && r.version === i.version);
+  // There is no rollout if it has left the history.
+  const of = ofVersion.find((r) => desired.data?.some((d) => d.rollout === r.id)) ?? ofVersion[0];
+  const selector = { agents: [agent.id] };
   return (
     <ConfirmButton
-      bounded size="compact-xs" title={`Roll back ${i.name} on ${agent.id}?`} action="Roll back 1 machine" danger
-      cli={`redflag rollout create ${i.name} --rollback --to agent:${agent.id}`}
+      bounded size="compact-xs" title={`Roll back ${i.name} on ${agent.id}?`} action="Roll back 1 machine" danger ready={rollouts.isFetched && desired.isFetched}
+      cli={`redflag rollout ${of ? `rollback ${of.id}` : `create ${i.name} --kind rollback`} --to agent:${agent.id}`}
       body={(
         <Stack gap="xs">
           <Text size="sm">This affects one machine: {agent.id} in {agent.region} returns from {versionName(i.name, i.version)} to “{versionName(i.name, i.previous)}” after its next poll.</Text>
@@ -194,7 +201,8 @@ function RollBack({ agent, installed: i }: { agent: Agent; installed: Installed 
         </Stack>
       )}
       onConfirm={async (id) => {
-        await call('POST', '/v1/rollouts', { id, kind: 'rollback', artifact: i.name, selector: { agents: [agent.id] } });
+        if (of) await call('POST', `/v1/rollouts/${of.id}/rollback`, { id, selector });
+        else await call('POST', '/v1/rollouts', { id, kind: 'rollback', artifact: i.name, selector });
         await navigate({ to: '/rollouts/$id', params: { id } });
       }}
     >

@@ -6,7 +6,6 @@ import { useState } from 'react';
 import { call } from '../api/client';
 import { queries } from '../api/queries';
 import { useMay, useOperator } from '../auth/session';
-import { WillBlock } from '../ui/Blocks';
 import { Card } from '../ui/Card';
 import { Command } from '../ui/Cli';
 import { ConfirmButton } from '../ui/Confirm';
@@ -110,10 +109,8 @@ export function NewRollout() {
                       {' '}({settledHit?.regions.map((r) => r.region).join(', ')}), {waves > 1 ? `in ${plural(waves, 'wave')}. ${sentence(thresholds(plan))}` : 'all at once.'}
                       {plan.windows && ` Only within ${plan.windows.map(windowText).join(' or ')}.`}
                       {termTexts(plan).length > 0 && ` ${sentence(termTexts(plan).join('; '))}`}
-                      {req.kind === 'rollback' && !plan.no_turns && ' It keeps the concurrency limits of the install, unless it has its own.'}
                       {plan.expiry && ` It expires after ${plan.expiry}.`}
                     </Text>
-                    {req.kind === 'rollback' && req.artifact === 'patches' && <WillBlock where="on these machines" />}
                     {price.data && (priced ? <PriceSummary price={price.data} /> : <Warnings price={price.data} />)}
                     {price.data && <Forecast price={price.data} />}
                   </Stack>

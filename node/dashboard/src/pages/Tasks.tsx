@@ -79,7 +79,8 @@ function RolloutList() {
   return (
     <Settled query={rollouts} what="rollouts">
       {(all) => {
-        const undone = new Set(all.filter((r) => !['failed', 'partly_failed', 'cancelled'].includes(outcome(r))).map((r) => r.rollback_of));
+        const undone = new Set(all.filter((r) => !['failed', 'partly_failed', 'cancelled'].includes(outcome(r)))
+          .filter((r) => all.some((of) => of.id === r.rollback_of && JSON.stringify(of.selector) === JSON.stringify(r.selector))).map((r) => r.rollback_of));
         const undoable = all.filter((r) => canRollBack(r) && !undone.has(r.id)).slice(0, latest);
         if (undoable.length === 0) return <Text size="sm" c="dimmed">No rollout has anything to undo.</Text>;
         return undoable.map((r) => (

@@ -41,7 +41,8 @@ export function RollBack({ rollout: r, ...button }: { rollout: Rollout } & Butto
             {changed(r) > 0
               ? <><b>{plural(changed(r), 'machine')}</b> in {regionsOf(r)} {changed(r) === 1 ? 'returns' : 'return'} to the version before, and so does each that got it later.</>
               : 'Each machine that got it later returns to the version before.'}
-            {' '}On machines without a previous version the rollback fails, and the current version stays.
+            {' '}{installsSet(r) ? 'A machine keeps the set if another one has followed it.' : 'A machine without a previous version keeps this one.'}
+            {' '}If none can go back, the rollback is refused, and changes nothing.
             {r.plan.windows && ' The rollback does not wait for the windows of this rollout.'}
           </Text>
           {installsSet(r) && <WillBlock />}

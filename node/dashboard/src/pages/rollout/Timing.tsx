@@ -32,7 +32,7 @@ export function TimingFields({ draft, set }: Fields) {
         )}
         <SimpleGrid cols={{ base: 1, xs: 2 }} spacing="sm">
           <NumberInput
-            label="Machines per site" description="At a time. A failure stops the site." placeholder={draft.kind === 'rollback' && !draft.noTurns ? 'As for the install' : 'All'} min={0} allowDecimal={false} allowNegative={false} hideControls
+            label="Machines per site" description="At a time. A failure stops the site." placeholder="All" min={0} allowDecimal={false} allowNegative={false} hideControls
             value={draft.perSite || ''} onChange={(v) => set({ perSite: Number(v) })}
           />
           <TagsInput
@@ -40,12 +40,6 @@ export function TimingFields({ draft, set }: Fields) {
             value={draft.perLabel} onChange={(perLabel) => set({ perLabel })} error={badPerLabel(draft.perLabel)} splitChars={[',', ' ']}
           />
         </SimpleGrid>
-        {draft.kind === 'rollback' && draft.perSite === 0 && (
-          <Checkbox
-            label="Drop the concurrency limits" description="A rollback keeps the install’s limits per site and per label, unless you drop them or give others."
-            checked={draft.noTurns} onChange={() => set({ noTurns: !draft.noTurns })}
-          />
-        )}
         <TextInput
           label="Override holds after" description="From this age of the rollout on, machines change although their application holds them. Empty: never." placeholder="72h"
           value={draft.overrideHolds} onChange={(e) => set({ overrideHolds: e.currentTarget.value.trim() })} error={badDuration(draft.overrideHolds)}

@@ -9,7 +9,7 @@ export interface Entered {
   kind: string; artifact: string | null; version: string | null; everyone: boolean; regions: string[]; sites: string[]; labels: string[]; agents: string[];
   waves?: string; order: string[]; windows: string[]; success: number; halt?: number | ''; soak?: string; gates: Gates; retry: boolean;
   fetchAhead: boolean; fetchWindows: string[]; urgent: boolean; keepEarlier: boolean; perSite: number; perLabel: string[]; overrideHolds: string;
-  noTurns: boolean; expiry: string; reason: string;
+  expiry: string; reason: string;
 }
 
 /** ReadWindows is the node's answer about the windows of a field. Until it arrives, there is neither a list nor an error. */
@@ -21,9 +21,9 @@ export interface Draft extends Entered { waves: string; soak: string; read: { wi
 /** Fields are the properties of a part of the form. */
 export interface Fields { draft: Draft; set: (change: Partial<Entered>) => void }
 
-export const kinds = [{ value: 'install', label: 'Install' }, { value: 'rollback', label: 'Roll back' }, { value: 'scan', label: 'Scan' }, { value: 'reboot', label: 'Reboot' }];
+export const kinds = [{ value: 'install', label: 'Install' }, { value: 'scan', label: 'Scan' }, { value: 'reboot', label: 'Reboot' }];
 
-export const needsArtifact = (d: Entered) => d.kind === 'install' || d.kind === 'rollback';
+export const needsArtifact = (d: Entered) => d.kind === 'install';
 
 /** start returns the draft for the parameters of a link. */
 export function start(given: { kind?: string; artifact?: string; version?: string; select?: string }): Entered {
@@ -32,7 +32,7 @@ export function start(given: { kind?: string; artifact?: string; version?: strin
     kind: kinds.find((k) => k.value === given.kind)?.value ?? 'install', artifact: given.artifact ?? null, version: given.version ?? null,
     everyone: all, regions, sites: site?.split(',') ?? [], labels: Object.entries(labels).map(([k, v]) => `${k}=${v}`), agents,
     order: [], windows: [], success: 100, gates: {}, retry: true,
-    fetchAhead: false, fetchWindows: [], urgent: false, keepEarlier: false, perSite: 0, perLabel: [], overrideHolds: '', noTurns: false, expiry: '', reason: '',
+    fetchAhead: false, fetchWindows: [], urgent: false, keepEarlier: false, perSite: 0, perLabel: [], overrideHolds: '', expiry: '', reason: '',
   };
 }
 
@@ -63,7 +63,6 @@ function termsOf(d: Draft): Plan {
     ...(d.keepEarlier && d.kind === 'install' && { keep_earlier: true }),
     ...(d.perSite > 0 && { per_site: d.perSite }),
     ...(perLabel.length > 0 && { per_label: Object.fromEntries(perLabel.map(([, key = '', n]) => [key, Number(n)])) }),
-    ...(d.noTurns && d.kind === 'rollback' && d.perSite === 0 && { no_turns: true }),
     ...(d.overrideHolds !== '' && { override_holds_after: inHours(d.overrideHolds) }),
   };
 }
@@ -100,7 +99,7 @@ function planFlags(p: Plan): string {
     flags('fetch-window', (p.fetch_windows ?? []).map(windowText)),
     p.urgent ? ' --urgent' : '',
     p.keep_earlier ? ' --keep-earlier' : '',
-    flags('per-site', [p.no_turns ? '0' : p.per_site?.toString()]),
+    flags('per-site', [p.per_site?.toString()]),
     flags('per-label', Object.entries(p.per_label ?? {}).map(([key, n]) => `${key}=${n}`)),
     flags('override-holds-after', [p.override_holds_after]),
     flags('expires', [p.expiry]),
@@ -126,7 +125,7 @@ export function requestOf(d: Draft, id: string, scope: Selector | undefined): Cr
 /** commandOf returns the command line that does the same as a request. */
 export function commandOf(r: CreateRollout & { plan: Plan }): string {
   const withoutArtifact = r.kind === 'reboot' && r.reason === undefined ? 'agents reboot' : `rollout create --kind ${r.kind}`;
-  const what = r.artifact === undefined ? withoutArtifact : `rollout create ${shellQuote(r.artifact)}${flags('version', [r.version]) || ' --rollback'}`;
+  const what = r.artifact === undefined ? withoutArtifact : `rollout create ${shellQuote(r.artifact)}${flags('version', [r.version])}`;
   return `redflag ${what}${flags('to', terms(r.selector))}${planFlags(r.plan)}${flags('reason', [r.reason])} --watch`;
 }
 

@@ -1,0 +1,94 @@
+package state
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"redflag/api"
+)
+
+func named(agents ...int) (s api.Selector) {
+	for _, i := range agents {
+		s.Agents = append(s.Agents, agentName(i))
+	}
+	return s
+}
+
+// undoSelected rolls back a rollout on selected agents, of which holders have its version.
+func (r *rig) undoSelected(id, rolloutID string, selector api.Selector, holders ...uint32) {
+	r.Helper()
+	of, _ := r.Rollout(rolloutID)
+	e, err := NewRollback(api.RollbackRequest{ID: id, Selector: &selector}, of, nil)
+	require.NoError(r, err)
+	e.Members = bitmapOf(holders...)
+	r.must(e)
+}
+
+func TestRollbackOfSelectedMachinesLetsTheOthersGoOn(t *testing.T) {
+	r := versions(t, 4)
+	r.must(artifact("app", "3.0.0", 3), version("r3", "3.0.0"))
+	r.finishes("r3", 0, api.StateSucceeded, "")
+	r.must(lease(agentName(2), "r3:"+agentName(2)))
+	r.undoSelected("back", "r3", named(0, 1, 2), 0)
+	require.Equal(t, api.StateCancelled, r.state("r3:"+agentName(1)))
+	require.Equal(t, []string{"r3:" + agentName(2)}, r.CommandsToCancel(agentName(2), 0))
+	require.Equal(t, "2.0.0 by r2", r.desired(1, "2.0.0"))
+	r.reopened()
+
+	r.must(resumeOf("r3"))
+	r.finishes("back", 0, api.StateSucceeded, "")
+	require.Equal(t, "2.0.0 by r2", r.desired(0, "2.0.0"), "a resume for the others does not overrule the rollback")
+	r.finishes("r3", 3, api.StateSucceeded, "")
+	r.must(enrol(agentName(4), "eu", "t1", nil))
+	require.Equal(t, "3.0.0 by r3", r.desired(4, ""))
+
+	r.must(report(agentName(2), says("late", "r3:"+agentName(2), api.StateSucceeded)))
+	require.Equal(t, "r2", r.returns(2, "3.0.0"), "it had begun already")
+}
+
+func TestRollbackThatSelectsAllMachinesEndsTheRollout(t *testing.T) {
+	r := versions(t, 2)
+	r.undoSelected("back", "r2", named(0, 1), 0, 1)
+	r.must(enrol(agentName(2), "eu", "t1", nil))
+	require.Equal(t, "1.0.0 by r1", r.desired(2, ""))
+}
+
+func TestRollbackOfSelectedMachinesBlocksTheSetOnlyThere(t *testing.T) {
+	r := held(t, 2)
+	r.rollsOutSet("a", setWith("openssl 2"))
+	r.rollsOutSet("b", setWith("openssl 2", "curl 2"))
+	r.installsSet("a", 0, api.StateSucceeded, changing(0))
+	r.undoSelected("back", "a", named(0), 0)
+	require.NotEmpty(t, r.waitCode("b", 0))
+	require.Empty(t, r.waitCode("a", 1))
+	require.Empty(t, r.waitCode("b", 1))
+}
+
+func TestOperatorWithAScopeRollsBackOwnMachinesOfAWiderRollout(t *testing.T) {
+	g := govern(t)
+	kiosks := &api.Selector{Labels: map[string]string{"role": "kiosk"}}
+	kim := g.operator("kim", api.OperatorRuns, kiosks)
+	of, _ := g.Rollout("r1")
+	ask := api.RollbackRequest{ID: "back", Selector: &everybody}
+	rollBack := func(ask api.RollbackRequest, scope *api.Selector, members ...uint32) error {
+		e, err := NewRollback(ask, of, scope)
+		require.NoError(t, err)
+		e.Members, e.CreatedBy = bitmapOf(members...), "kim"
+		return g.proposes(g.request(kim, "POST", "/v1/rollouts/r1/rollback", ask), e)
+	}
+	require.Error(t, rollBack(api.RollbackRequest{ID: "back"}, kiosks, 0), "the whole rollout")
+	require.Error(t, rollBack(ask, nil, 0), "a selector beyond the scope")
+	require.Error(t, rollBack(ask, kiosks, 0, 1), "a member beyond the scope")
+	require.Error(t, g.proposes(g.request(g.founder, "POST", "/v1/rollouts/r1/rollback", ask), CancelRollout{"r1"}), "an abort that nobody has asked for")
+	require.NoError(t, rollBack(ask, kiosks, 0))
+	require.Equal(t, api.StateCancelled, g.state("r1:a4"))
+	require.Equal(t, api.StatePending, g.state("r1:a2"))
+}
+
+func TestRollbackOfSelectedMachinesWaitsForTheLastNode(t *testing.T) {
+	r := newRig(t)
+	r.must(firstNode, announce("n1", Floor))
+	require.True(t, r.IsTooNewChange(CreateRollout{OnlySelected: true}))
+	require.False(t, r.IsTooNewChange(CreateRollout{}))
+}
