@@ -392,4 +392,6 @@ func (l *CommandList) Matches(c *Command) bool {
 // constraint of the original. The caller chooses the id of the rollout.
 type RetryRequest struct {
 	ID string `json:"id"` // the ID of the new rollout
+	// Anyway lets the retry run although its rollout is paused, halted or aborted, or the version was rolled back.
+	Anyway bool `json:"anyway,omitempty"`
 }

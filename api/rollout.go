@@ -30,10 +30,11 @@ type RolloutCause string
 // The causes of a pause or a halt.
 const (
 	RolloutByOperator RolloutCause = "operator"
-	RolloutByFailures RolloutCause = "failures" // too many machines have failed, or too few have succeeded
-	RolloutUnproved   RolloutCause = "unproved" // no canary has proved the change
-	RolloutReplaced   RolloutCause = "replaced" // a newer version came before this one was proved
-	RolloutRestored   RolloutCause = "restored" // the cluster was restored from a backup
+	RolloutByFailures RolloutCause = "failures"     // too many machines have failed, or too few have succeeded
+	RolloutUnproved   RolloutCause = "unproved"     // no canary has proved the change
+	RolloutReplaced   RolloutCause = "replaced"     // a newer version came before this one was proved
+	RolloutRestored   RolloutCause = "restored"     // the cluster was restored from a backup
+	RolloutWithOther  RolloutCause = "other_halted" // another rollout of the same version has halted
 )
 
 // Rollout makes a set of agents carry out one action, usually with an artifact.

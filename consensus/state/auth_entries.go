@@ -46,6 +46,7 @@ func NewRetry(req api.RetryRequest, of api.Rollout, members []byte) CreateRollou
 	plan.IgnoreWindowsUntil = time.Time{}
 	return CreateRollout{
 		ID: req.ID, Kind: of.Kind, Artifact: of.Artifact, Version: of.Version, Selector: of.Selector, RetryOf: of.ID, Members: members, Plan: &plan,
+		Anyway: req.Anyway,
 	}
 }
 

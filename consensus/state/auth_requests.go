@@ -33,9 +33,7 @@ var requests = []request{
 		selector, err := of.Selector.Within(r.by.Scope)
 		return CancelRollout{r.id}, (err == nil && sameSelector(selector, of.Selector)) || r.mayControl(r.id)
 	})).allowScoped(),
-	operatorRoute("POST /v1/rollouts/{id}/pause", deriveEntry(func(r requested[api.ChangeRolloutRequest], _ ChangeRollout) (ChangeRollout, bool) {
-		return ChangeRollout{ID: r.id, Action: api.RolloutPause, Reason: r.body.Reason}, r.mayControl(r.id)
-	})).allowScoped(),
+	operatorRoute("POST /v1/rollouts/{id}/pause", deriveEntry(derivePause)).allowScoped(),
 	operatorRoute("POST /v1/rollouts/{id}/resume", deriveEntry(func(r requested[api.ChangeRolloutRequest], _ ChangeRollout) (ChangeRollout, bool) {
 		return ChangeRollout{ID: r.id, Action: api.RolloutResume, Reason: r.body.Reason}, r.mayControl(r.id)
 	})).allowScoped(),
@@ -346,6 +344,7 @@ func (r requested[B]) withNodeDefaults(want, got CreateRollout) CreateRollout {
 	if plan.Retries == nil {
 		plan.Retries = chosen.Retries
 	}
+	want.Anyway = want.Anyway && r.tx.hasNewRules() // nodes at Floor do not read it
 	want.Renews = got.Renews && MayRenew(want)
 	plan.Timeout = cmp.Or(plan.Timeout, chosen.Timeout)
 	plan.Expiry = cmp.Or(plan.Expiry, chosen.Expiry)

@@ -31,7 +31,7 @@
 //
 //   - Whether a machine may begin: rollout_verdict.go. Start here.
 //   - Which version a machine shall have: rollout_assignment.go, rollout_follow_up.go, rollout_desired.go.
-//   - Pauses, halts and aborts: rollout_switch.go, rollout_halt.go, and rollout_tally.go for late machines.
+//   - Pauses, halts and aborts: rollout_switch.go, rollout_halt.go, rollout_version.go, and rollout_tally.go for late machines.
 //   - Which machines go first: rollout_waves.go, rollout_offline.go, rollout_make_way.go, rollout_stand_ins.go.
 //   - What counts as a success: rollout_evidence.go, rollout_proof.go, rollout_absent.go.
 //   - One machine of a site at a time: rollout_turns.go, rollout_broken.go.

@@ -90,7 +90,7 @@ func (e ChangeRollout) inEffect(m *Machine) bool {
 	}
 	if a := m.index.stoppableAssignment(&row); a != nil && e.appliesToAssignment(&row, a) {
 		running := slices.ContainsFunc(m.index.activeRolloutsOf(a), func(r *activeRollout) bool { return r.state == api.RolloutRunning })
-		return !running && a.row.Stop != nil && a.row.Stop.State == api.RolloutPaused
+		return !running && a.row.Stop != nil && a.row.Stop.State == api.RolloutPaused && !a.row.Stop.Halt.isOfOther()
 	}
 	active := m.index.byID[e.ID]
 	return active != nil && active.state == api.RolloutPaused

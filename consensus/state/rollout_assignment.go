@@ -60,8 +60,12 @@ type assignmentRow struct {
 	// OfAgent means that the rollout and its follow-ups update the RedFlag agent itself.
 	OfAgent bool `cbor:"25,keyasint,omitempty"`
 
-	// The fields below are only for patch sets. Scope is the scope of the operator who created the rollout.
+	// Level is the log level at which the rollout was created, or 0 for levels below 14.
+	Level int `cbor:"26,keyasint,omitempty"`
+	// Scope is the scope of the operator who created the rollout. Without Level, only patch sets have it.
 	Scope *api.Selector `cbor:"40,keyasint,omitempty"`
+
+	// The fields below are only for patch sets.
 	// Noted is a bitmap of the machines that have missed this regular patch set of a policy. Unseen has the noted
 	// machines whose scan no run of the policy has seen since. Awaited has the noted machines that wait for a run,
 	// grouped by deadline.
@@ -233,6 +237,9 @@ func (t *tx) assignWave(r *activeRollout, wave *roaring.Bitmap) {
 		if a.isPatchSet() {
 			a.set = x.patchSetOf(&r.row)
 			a.row.Scope = t.by.Scope
+		}
+		if t.hasNewRules() {
+			a.row.Level, a.row.Scope = t.machine.Level(), t.by.Scope
 		}
 		x.assignments = append(x.assignments, a)
 		slices.SortFunc(x.assignments, compareAssignments)

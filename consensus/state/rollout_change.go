@@ -16,11 +16,23 @@ type ChangeRollout struct {
 	ID     string            `cbor:"1,keyasint"`
 	Action api.RolloutAction `cbor:"2,keyasint"`
 	Reason string            `cbor:"3,keyasint,omitempty"`
+	// OfArtifact means that ID is the name of an artifact, whose rollouts are paused.
+	OfArtifact bool `cbor:"4,keyasint,omitempty"`
+}
+
+func (e ChangeRollout) level() int {
+	if e.OfArtifact {
+		return Level
+	}
+	return Floor
 }
 
 func (ChangeRollout) entryType() EntryType { return TypeChangeRollout }
 
 func (e ChangeRollout) apply(t *tx) []*api.Error {
+	if e.OfArtifact {
+		return singleResult(e.pauseArtifact(t))
+	}
 	err := e.change(t)
 	if e.Action != api.RolloutResume {
 		return singleResult(err)
@@ -96,14 +108,9 @@ func (e ChangeRollout) pauseOrResumeAssignment(t *tx, a *assignment) *api.Error 
 	case e.Action == api.RolloutResume:
 		a.restartTally()
 		t.presumeHealthy(a)
-		t.setAssignmentStop(a, nil)
-		if first := (rolloutRow{}); t.get(idKey(keyRollout, a.row.Rollout), &first) && first.Index == a.row.Index {
-			// The reason for the stop is cleared here, because a finished rollout would otherwise keep it.
-			p := t.progressOf(first.ID)
-			p.Reason = ""
-			p.Halt = nil
-		}
-	case stop == nil:
+		t.resumeAssignment(a)
+		t.resumeOthers(a)
+	case stop == nil, stop.Halt.isOfOther(): // an operator's pause outlasts the resume of the other rollout
 		t.setAssignmentStop(a, &stopRow{State: api.RolloutPaused, Reason: truncate(e.Reason, maxReason)})
 	case running:
 		// A retry is running although the original rollout is stopped, so the retry is stopped too.
@@ -112,6 +119,16 @@ func (e ChangeRollout) pauseOrResumeAssignment(t *tx, a *assignment) *api.Error 
 		return e.alreadyHalted()
 	}
 	return nil
+}
+
+func (t *tx) resumeAssignment(a *assignment) {
+	t.setAssignmentStop(a, nil)
+	if first := (rolloutRow{}); t.get(idKey(keyRollout, a.row.Rollout), &first) && first.Index == a.row.Index {
+		// The reason for the stop is cleared here, because a finished rollout would otherwise keep it.
+		p := t.progressOf(first.ID)
+		p.Reason = ""
+		p.Halt = nil
+	}
 }
 
 func (e ChangeRollout) alreadyHalted() *api.Error {
@@ -126,7 +143,7 @@ func (t *tx) resume(a *activeRollout, p *progressRow) {
 		t.extendTimeoutForLostResult(a, ordinal)
 	}
 	halted := a.state == api.RolloutHalted
-	if halted || p.Halt != nil {
+	if halted || (p.Halt != nil && !p.Halt.isOfOther()) {
 		p.Accepted = p.Wave
 	}
 	t.setState(a, p, api.RolloutRunning, "")

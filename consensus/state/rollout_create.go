@@ -38,10 +38,12 @@ type CreateRollout struct {
 	Reason string `cbor:"13,keyasint,omitempty"`
 	// OnlySelected means that a rollback is for the agents of Selector, and not for those of the rollout that it undoes.
 	OnlySelected bool `cbor:"14,keyasint,omitempty"`
+	// Anyway lets a retry pass a stop or a rollback of its version.
+	Anyway bool `cbor:"15,keyasint,omitempty"`
 }
 
 func (e CreateRollout) level() int {
-	if e.OnlySelected {
+	if e.OnlySelected || e.Anyway {
 		return Level
 	}
 	return Floor
@@ -90,6 +92,9 @@ func (e CreateRollout) create(t *tx) *api.Error {
 	if e.retriesRollout() && !t.narrowRetry(e.RetryOf, members) {
 		return api.Errorf(api.CodeConflict, "rollout %s has failed on no agent that a retry may change: the others never began, or no longer match", e.RetryOf).
 			WithHint("resume it, or create a new rollout, which has waves again")
+	}
+	if err := e.checkRetryPassesNoStop(t, members); err != nil {
+		return err
 	}
 	if members.IsEmpty() && e.RollbackOf == "" && !e.plan().Dynamic {
 		return api.Errorf(api.CodeInvalid, "no agent matches %q", e.Selector.String()).
@@ -333,7 +338,8 @@ func (r *rolloutRow) deadlinePosition() position {
 func unixNanos(at time.Time) uint64 { return uint64(max(0, at.UnixNano())) }
 
 // CancelRollout cancels a rollout. Pending commands are cancelled immediately, and agents are asked to cancel the
-// others. Cancelling an original rollout also cancels its follow-ups and retries, even if it has finished itself.
+// others. Cancelling an original rollout also cancels its follow-ups and retries, even if it has finished itself,
+// and other rollouts of its version; see abortedWith.
 type CancelRollout struct {
 	ID string `cbor:"1,keyasint"`
 }
@@ -349,6 +355,7 @@ func (e CancelRollout) cancel(t *tx) *api.Error {
 	}
 	if a := t.machine.index.installAssignmentOf(&row); a != nil && row.FollowUpOf == "" {
 		t.blockEndedSet(a, api.BlockAborted, t.by.Scope, t.index)
+		t.abortOthers(a)
 		t.abortAssignment(a, false)
 		return nil
 	}

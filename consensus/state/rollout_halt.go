@@ -14,7 +14,7 @@ type haltRow struct {
 	Agents  int       `cbor:"3,keyasint"` // agents that failed or succeeded, depending on Cause
 	Of      int       `cbor:"4,keyasint"`
 	Percent int       `cbor:"5,keyasint"`           // the limit of the plan
-	By      string    `cbor:"6,keyasint,omitempty"` // the newer version
+	By      string    `cbor:"6,keyasint,omitempty"` // the newer version, or the other rollout
 }
 
 type haltCause int
@@ -26,6 +26,7 @@ const (
 	haltLate         haltCause = 3 // more late machines failed than the plan allows
 	haltUntried      haltCause = 4 // no machine of a wave with fixed members runs the new version
 	haltReplaced     haltCause = 5 // a newer version arrived before any machine had tested this one; the rollout pauses
+	haltOfOther      haltCause = 6 // another rollout of the version has halted; the rollout pauses
 )
 
 const (
@@ -34,6 +35,7 @@ const (
 	textLate         = "%d of %d late machines failed within a week, more than %d %%"
 	textUntried      = "wave %d has proved nothing, because none of its machines runs the change; start again with other canaries, or resume to go on without proof"
 	textReplaced     = "replaced by %s before it was proved; to resume would go on without proof"
+	textOfOther      = "another rollout of this version has halted"
 )
 
 func (h *haltRow) text() string {
@@ -44,12 +46,17 @@ func (h *haltRow) text() string {
 		return fmt.Sprintf(textUntried, h.Wave)
 	case haltReplaced:
 		return fmt.Sprintf(textReplaced, h.By)
+	case haltOfOther:
+		return textOfOther
 	case haltUnsuccessful:
 		return fmt.Sprintf(textUnsuccessful, h.Wave, h.Agents, h.Of, h.Percent)
 	case haltFailed:
 	}
 	return fmt.Sprintf(textFailed, h.Wave, h.Agents, h.Of, h.Percent)
 }
+
+// isOfOther reports whether a rollout has stopped only because another one has halted. h may be nil.
+func (h *haltRow) isOfOther() bool { return h != nil && h.Cause == haltOfOther }
 
 // reason returns why a rollout is paused or halted, as text.
 func (p *progressRow) reason() string {
@@ -68,6 +75,8 @@ func causeOf(state api.RolloutState, reason string, halt *haltRow) api.RolloutCa
 		return api.RolloutByFailures
 	case state != api.RolloutPaused:
 		return ""
+	case halt.isOfOther():
+		return api.RolloutWithOther
 	case halt != nil, strings.HasSuffix(reason, replacedWave):
 		return api.RolloutReplaced
 	case reason == restoreReason:

@@ -18,6 +18,7 @@ func (t *tx) endUndoneRollout(back *rolloutRow, members *roaring.Bitmap) {
 		return
 	}
 	t.blockEndedSet(undone, api.BlockRolledBack, t.by.Scope, t.index)
+	t.abortOthers(undone)
 	t.abortAssignment(undone, true)
 }
 

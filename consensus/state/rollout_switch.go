@@ -67,6 +67,7 @@ func (t *tx) setAssignmentStop(a *assignment, stop *stopRow) {
 		t.releaseBlocks(a.row.Rollout)
 	} else if stop.Index == t.index {
 		t.blockStoppedSet(a, t.by.Scope)
+		t.pauseOthersAfterHalt(a)
 	}
 	for _, r := range t.machine.index.activeRolloutsOf(a) {
 		switch {

@@ -98,7 +98,8 @@ func TestResumeOfARetryLeavesTheHalt(t *testing.T) {
 	r.reports(ids[1], api.StateFailed, api.ErrorDisk)
 	r.reports(ids[0], api.StateRolledBack, api.ErrorHealth)
 	of, _ := r.Rollout("r1")
-	r.must(NewRetry(api.RetryRequest{ID: "again"}, of, bitmapOf(0, 1)))
+	r.refuses(api.CodeConflict, NewRetry(api.RetryRequest{ID: "again"}, of, bitmapOf(0, 1)))
+	r.must(NewRetry(api.RetryRequest{ID: "again", Anyway: true}, of, bitmapOf(0, 1)))
 	require.Contains(t, r.noTurn("again:"+agentName(1)), "redflag rollout resume again")
 	for _, action := range []api.RolloutAction{api.RolloutResume, api.RolloutPause, api.RolloutResume} {
 		r.must(ChangeRollout{ID: "again", Action: action})
@@ -116,6 +117,6 @@ func TestRetryLeavesOutMachinesThatAPauseHasKeptFromBeginning(t *testing.T) {
 		r.wait(2 * time.Hour)
 		r.apply(Unassign{"r1"})
 		of, _ := r.Rollout("r1")
-		r.refuses(api.CodeConflict, NewRetry(api.RetryRequest{ID: "again"}, of, bitmapOf(0, 1)))
+		r.refuses(api.CodeConflict, NewRetry(api.RetryRequest{ID: "again", Anyway: true}, of, bitmapOf(0, 1)))
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"redflag/api"
 )
 
-// Several rollouts can install the same version. A rollback aborts only the rollout that it names, because the others
-// may cover more machines or belong to another operator. But it holds back their commands on the rolled-back
+// Several rollouts can install the same version. A rollback does not abort them all: it may be for some machines only,
+// and they may belong to another operator. But it holds back their commands on the rolled-back
 // machines. Those get the version again only from a rollout that is created or resumed after the rollback.
 
 // noteRollback records the log index of a new rollback in every assignment (the record of a rollout's version) of the

@@ -11,7 +11,7 @@ import (
 func TestRollbackHoldsBackOtherRolloutsOfItsVersion(t *testing.T) {
 	eu := api.Selector{Regions: []string{"eu"}}
 	rollbacks := map[string]func(*rig){
-		"of a rollout": func(r *rig) { r.undo("back", "some", eu, agentName(0)) },
+		"of a rollout": func(r *rig) { r.undoSelected("back", "some", eu, 0) },
 		"of machines": func(r *rig) {
 			r.must(CreateRollout{ID: "back", Kind: api.KindRollback, Artifact: "app", Selector: eu})
 			r.finishes("back", 1, api.StateSucceeded, "")
@@ -21,7 +21,7 @@ func TestRollbackHoldsBackOtherRolloutsOfItsVersion(t *testing.T) {
 		for again, decision := range map[string]body{"all": ChangeRollout{ID: "all", Action: api.RolloutResume}, "new": version("new", "1.0.0")} {
 			t.Run(name+", "+again, func(t *testing.T) {
 				r := held(t, 4)
-				r.must(version("all", "1.0.0"), rollout("some", eu))
+				r.must(version("all", "1.0.0"), rollout("some", everybody))
 				r.finishes("some", 0, api.StateSucceeded, "")
 				rollBack(r)
 				r.refuses(api.CodeConflict, lease(agentName(1), "all:"+agentName(1)))

@@ -69,7 +69,7 @@ redflag artifacts show app 1.4.0`)
 	require.Contains(you.t, you.run("redflag token create --allow-reboot"), " --system --allow-reboot ")
 	now := rolloutIn(you.run("redflag rollout create app --version 1.4.0 --to all --watch"))
 	p.skipTo("redflag desired") // repeatsAFailure types the example of a failure
-	require.Contains(you.t, p.with("r-01K9", now).through("rollout rollback", you), "redflag rollout abort "+tonight)
+	require.Contains(you.t, p.with("r-01K9", now).through("rollout rollback", you), "aborted too: "+tonight)
 	const installed = "cat /var/lib/redflag-agent/artifacts/app/current/app.bin"
 	require.Equal(you.t, "1.3.0", kiosk.run(installed))
 	p.with("r-01M2", "app-1.3.0").through("--to agent:kiosk-17", you)
@@ -85,7 +85,9 @@ redflag rollout create broken --version 1 --to all --no-retry --rollout-id fails
 	you.stop()
 	you.open("rollouts.md").skipTo("commands show").through("commands show", you)
 	you.run(`redflag events resolve $(redflag events | awk '/broken/ { print $1 }')
-redflag commands retry fails:kiosk-17
+redflag rollout pause broken
+! redflag commands retry fails:kiosk-17
+redflag commands retry fails:kiosk-17 --anyway
 redflag desired remove fails
 redflag rollout create --kind scan --to all --gate disk=900GiB --rollout-id waits
 redflag rollout pause waits

@@ -260,13 +260,6 @@ func (j *judge) blameLack(o *order, later rule) rule {
 	return ruleEnd
 }
 
-func (j *judge) rollout(o *order) api.Rollout {
-	if i := slices.IndexFunc(j.rollouts, func(r api.Rollout) bool { return r.ID == o.id }); i >= 0 {
-		return j.rollouts[i]
-	}
-	return api.Rollout{State: api.RolloutDone} // the cluster has forgotten it
-}
-
 // awaitsWave reports whether the last wave of an order is closed for a true reason.
 func (j *judge) awaitsWave(o *order) bool {
 	r := j.rollout(o)

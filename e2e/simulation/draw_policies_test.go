@@ -20,7 +20,7 @@ var patchHappenings = []feature{
 		d.add("redflag policies", pick(d, "pause", "pause", "resume"), pick(d, "daily", "monthly"))
 	}},
 	{"resume", 2, func(d *drawing) { d.add("redflag rollout resume", lastRollout) }},
-	{"retry", 1, func(d *drawing) { d.add("redflag rollout retry", lastRollout, "--rollout-id", d.id("retry")) }},
+	{"retry", 1, func(d *drawing) { d.add("redflag rollout retry", lastRollout, "--anyway --rollout-id", d.id("retry")) }},
 	{"off", 3, func(d *drawing) { d.add(pick(d, "off", "off", "on"), pick(d, d.canary, d.machine(), "timer")) }},
 	{"cut", 2, func(d *drawing) { d.add(pick(d, "cut", "unplug", "connect"), d.machine()) }},
 	{"restarts", 2, func(d *drawing) { d.add("restart", pick(d, "node", d.machine())) }},

@@ -44,7 +44,7 @@ var happenings = []feature{
 	{"pause", 2, func(d *drawing) { d.steer("pause") }},
 	{"resume", 2, func(d *drawing) { d.steer("resume") }},
 	{"abort", 1, func(d *drawing) { d.steer("abort") }},
-	{"retry", 2, func(d *drawing) { d.steer("retry", "--rollout-id", d.id("retry")) }},
+	{"retry", 2, func(d *drawing) { d.steer("retry", "--anyway --rollout-id", d.id("retry")) }},
 	{"rollback", 3, (*drawing).rollBack},
 	{"off", 3, func(d *drawing) { d.absence("off", "on") }},
 	{"cut", 2, func(d *drawing) { d.absence("cut", "connect") }},

@@ -104,7 +104,7 @@ func (j *judge) check() []breach {
 		j.checkRepeats(o)
 	}
 	j.checkPauses()
-	j.breaches = append(j.breaches, j.uncoded...)
+	j.breaches = slices.Concat(j.breaches, j.uncoded, j.unasked)
 	j.checkDataCaps()
 	j.checkTotals()
 	return j.breaches

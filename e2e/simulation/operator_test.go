@@ -24,6 +24,7 @@ type operator struct {
 	labels   map[string][]labelled // by machine, the oldest first
 	outages  simtest.Spans         // of the node
 	rollouts []api.Rollout         // at the last look
+	unasked  []breach              // retries that have passed a stop
 	looked   time.Time             // the time of that look
 
 	policies   map[string]*policyFile
@@ -61,6 +62,7 @@ type stop struct {
 	kind string
 	// earliest is when it may have begun: the operator sees a halt only with the next look.
 	earliest time.Time
+	with     *order // the order whose halt has caused it, or nil
 }
 
 const (
@@ -105,7 +107,7 @@ func (op *operator) typed(cmd *cobra.Command) {
 			o.to = must(api.ParseSelector(must(cmd.Flags().GetStringArray("to"))...))
 		}
 		if !op.leavesMachines(o) {
-			undone.stop(aborted)
+			op.abort(undone)
 		}
 	case "patches approve":
 		if op.fleet.PatchSet(args[0]) != nil {
@@ -124,15 +126,18 @@ func (op *operator) typed(cmd *cobra.Command) {
 	case "policies resume":
 		op.policies[args[0]].paused.Set(false)
 	case "rollout pause":
-		op.orderOf(args[0]).stop("paused")
+		op.pause(args[0])
 	case "rollout abort":
 		if o := op.orderOf(args[0]); o.id == args[0] && !o.abortedBy(now) {
-			o.stop(aborted)
+			op.abort(o)
 		}
 	case "rollout resume":
-		op.orderOf(args[0]).resume()
+		op.resume(op.orderOf(args[0]))
 	case "rollout retry":
-		op.orderOf(args[0]).retries[op.newID(cmd)] = now
+		o, id := op.orderOf(args[0]), op.newID(cmd)
+		if o.retries[id] = now; !cmd.Flags().Changed("anyway") && o.undoes == nil && o.stoppedAt(now) != nil {
+			op.unasked = append(op.unasked, breach{ruleVersion, id + " was created without --anyway, although " + o.id + " was stopped"})
+		}
 	case "settings set", "settings unset":
 		op.noteSettings(cmd, args)
 	case "agents label":
@@ -282,6 +287,7 @@ func (op *operator) watch() {
 	if slices.ContainsFunc(op.rollouts, func(r api.Rollout) bool { return !r.State.Ended() }) {
 		op.lookAhead()
 	}
+	op.noteHalts()
 	for _, r := range op.rollouts {
 		o := op.orderOf(r.ID)
 		if r.ID != o.id {
@@ -306,12 +312,12 @@ func get[T any](op *operator, path string) (out T) {
 }
 
 func (o *order) stop(kind string) {
-	o.stops = append(o.stops, stop{simtest.Span{From: time.Now()}, kind, time.Now()})
+	o.stops = append(o.stops, stop{simtest.Span{From: time.Now()}, kind, time.Now(), nil})
 }
 
 func (o *order) stopOnce(kind string, earliest time.Time) {
 	if o.stoppedAt(time.Now()) == nil {
-		o.stops = append(o.stops, stop{simtest.Span{From: time.Now()}, kind, earliest})
+		o.stops = append(o.stops, stop{simtest.Span{From: time.Now()}, kind, earliest, nil})
 	}
 }
 

@@ -30,6 +30,7 @@ const (
 	rulePerson  rule = "remedies"
 
 	ruleSelected rule = "selected rollbacks"
+	ruleVersion  rule = "versions"
 
 	ruleWindow   rule = "windows"
 	ruleFreeze   rule = "freezes"
@@ -71,6 +72,7 @@ var rules = map[rule]string{
 	rulePerson:  "Each wait for a person has an open event, which names a command that ends it.",
 
 	ruleSelected: "A rollback with --to changes only selected machines, and its rollout brings the version to none of them afterwards.",
+	ruleVersion:  "A halt for failures stops the other rollouts of its version, an abort all but the earlier finished ones, and no retry passes a stop unasked.",
 
 	ruleWindow:   "No change begins outside a window.",
 	ruleFreeze:   "Only rollbacks and urgent installs begin during a freeze.",

@@ -14,6 +14,7 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/base/telemetry"
+	"redflag/internal/base/text"
 	"redflag/internal/wire/ownversion"
 	"redflag/node/access"
 	"redflag/node/presence"
@@ -53,6 +54,7 @@ func (ro *Rollouts) RollBack(r *http.Request, req api.RollbackRequest) (any, err
 			return nil, err
 		}
 	}
+	others := ro.replica.State().OthersOfVersion(of.ID, access.OperatorOf(ctx).Scope)
 	if !entry.OnlySelected && !of.State.Ended() {
 		if _, err := ro.replica.Propose(ctx, state.TypeCancelRollout, state.CancelRollout{ID: of.ID}); err != nil {
 			return nil, err
@@ -80,7 +82,7 @@ func (ro *Rollouts) RollBack(r *http.Request, req api.RollbackRequest) (any, err
 	if entry.OnlySelected && ro.replica.State().StillAssigns(of.ID) {
 		warnings = append(warnings, fmt.Sprintf("machines that you have not selected still get %s %s, also new ones; to undo it everywhere: redflag rollout rollback %s", of.Artifact, of.Version, of.ID))
 	}
-	web.Warn(ctx, append(warnings, ro.stillInstalling(ctx, of, "abort")...)...)
+	web.Warn(ctx, slices.Concat(warnings, ro.abortedToo(ctx, of, others), ro.stillInstalling(ctx, of, "abort"))...)
 	return created, nil
 }
 
@@ -209,9 +211,19 @@ func (ro *Rollouts) checkOneVersion(ctx context.Context, e state.CreateRollout) 
 	return nil
 }
 
-// stillInstalling warns about other rollouts that bring machines the version of one that was stopped: such as one that
-// waits for the night, or a finished one for new machines. They are not stopped with it: they may be for other agents,
-// or belong to another operator.
+// abortedToo names the rollouts that were aborted together with another. before has the IDs of the other rollouts of its
+// version from before the abort.
+func (ro *Rollouts) abortedToo(ctx context.Context, of api.Rollout, before []string) []string {
+	left, v := ro.replica.State().OthersOfVersion(of.ID, access.OperatorOf(ctx).Scope), view.Of(ctx, ro.replica)
+	ended := slices.DeleteFunc(before, func(id string) bool { return slices.Contains(left, id) || v.Foreign(id) })
+	if len(ended) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("other rollouts of %s %s were aborted too: %s", of.Artifact, of.Version, text.Some(ended, len(ended), maxWarnings))}
+}
+
+// stillInstalling warns about the other rollouts of a stopped one's version that the stop has spared, such as a finished
+// one that brings the version to new machines.
 func (ro *Rollouts) stillInstalling(ctx context.Context, of api.Rollout, verb string) (warnings []string) {
 	st, v := ro.replica.State(), view.Of(ctx, ro.replica)
 	for _, r := range st.Rollouts() {
@@ -219,7 +231,11 @@ func (ro *Rollouts) stillInstalling(ctx context.Context, of api.Rollout, verb st
 		assigns := r.State == api.RolloutDone && st.StillAssigns(r.ID)
 		same := state.CanRollBack(r.Kind) && of.Kind == r.Kind && r.Artifact == of.Artifact && r.Version == of.Version
 		if same && r.ID != of.ID && r.FollowUpOf == "" && (goesOn || assigns) && len(warnings) < maxWarnings && v.Narrow(&r) {
-			warnings = append(warnings, fmt.Sprintf("another rollout still installs %s %s; to stop it: redflag rollout %s %s", r.Artifact, r.Version, verb, r.ID))
+			does := "still installs"
+			if r.State == api.RolloutPaused || r.State == api.RolloutHalted {
+				does = "is " + string(r.State) + ", and after a resume installs"
+			}
+			warnings = append(warnings, fmt.Sprintf("another rollout %s %s %s; to stop it: redflag rollout %s %s", does, r.Artifact, r.Version, verb, r.ID))
 		}
 	}
 	return warnings

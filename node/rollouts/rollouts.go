@@ -197,11 +197,12 @@ func (ro *Rollouts) Cancel(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	others := ro.replica.State().OthersOfVersion(id, access.OperatorOf(r.Context()).Scope)
 	if err := ro.replica.Ensure(r.Context(), state.TypeCancelRollout, state.CancelRollout{ID: id}); err != nil {
 		return nil, err
 	}
 	telemetry.For(r.Context(), ro.log).Info("rollout aborted", "rollout", id)
-	web.Warn(r.Context(), ro.stillInstalling(r.Context(), known, "abort")...)
+	web.Warn(r.Context(), append(ro.abortedToo(r.Context(), known, others), ro.stillInstalling(r.Context(), known, "abort")...)...)
 	return view.Of(r.Context(), ro.replica).Rollout(id)
 }
 
@@ -228,7 +229,7 @@ func (ro *Rollouts) ownOf(ctx context.Context, members []byte) ([]byte, int, err
 	return members, int(set.GetCardinality()), err
 }
 
-// Pause pauses a rollout: no further machine begins its change.
+// Pause pauses a rollout, or the rollouts of an artifact: no further machine begins its change.
 func (ro *Rollouts) Pause(r *http.Request) (any, error) {
 	return ro.changeRollout(r, api.RolloutPause)
 }
@@ -245,6 +246,11 @@ func (ro *Rollouts) changeRollout(r *http.Request, action api.RolloutAction) (an
 	}
 	id := r.PathValue("id")
 	scope := access.OperatorOf(r.Context()).Scope
+	if _, known := ro.replica.State().Rollout(id); !known && action == api.RolloutPause {
+		if ids := ro.replica.State().RolloutsUnderWay(id, scope); len(ids) > 0 {
+			return ro.pauseArtifact(r.Context(), id, req.Reason, ids)
+		}
+	}
 	ofBlock, blocks := ro.replica.State().BlockingRollout(id)
 	releases := blocks && ro.replica.State().IsControllable(id, scope)
 	if scope != nil && !releases { // for others the leader decides, which may know more than this node
@@ -265,4 +271,24 @@ func (ro *Rollouts) changeRollout(r *http.Request, action api.RolloutAction) (an
 		web.Warn(r.Context(), ro.stillInstalling(r.Context(), changed, "pause")...)
 	}
 	return changed, err
+}
+
+// pauseArtifact pauses the rollouts with these IDs by the name of their artifact. It returns the first, and names the others.
+func (ro *Rollouts) pauseArtifact(ctx context.Context, artifact, reason string, ids []string) (any, error) {
+	entry := state.ChangeRollout{ID: artifact, Action: api.RolloutPause, Reason: reason, OfArtifact: true}
+	if _, err := ro.replica.Propose(ctx, state.TypeChangeRollout, entry); err != nil {
+		return nil, err
+	}
+	telemetry.For(ctx, ro.log).Info("rollouts of an artifact paused", "artifact", artifact, "reason", reason)
+	v := view.Of(ctx, ro.replica)
+	for _, id := range ids[1:] {
+		if !v.Foreign(id) {
+			web.Warn(ctx, "rollout "+id+" of "+artifact+" is stopped too; to go on with it: redflag rollout resume "+id)
+		}
+	}
+	first, err := v.Rollout(ids[0])
+	if api.CodeOf(err) == api.CodeNotFound { // a version stays assigned after its rollout has left the history
+		return api.Rollout{ID: ids[0], Kind: api.KindInstall, Artifact: artifact, State: api.RolloutPaused, Reason: reason}, nil
+	}
+	return first, err
 }

@@ -42,11 +42,11 @@ func (ro *Rollouts) Routes() []web.Route {
 			Out: api.Rollout{},
 		}},
 		{Pattern: "POST /v1/rollouts/{id}/cancel", Caller: web.Operators, Sight: web.Scoped, Handler: ro.Cancel, Doc: web.Doc{
-			ID: "abortRollout", Summary: "Abort a rollout for good, with its catch-up rollouts: cancel waiting commands, and request agents to stop running ones",
+			ID: "abortRollout", Summary: "Abort a rollout for good, with its catch-up rollouts and the other rollouts of its version, except earlier ones that have finished: cancel waiting commands, and request agents to stop running ones",
 			Out: api.Rollout{},
 		}},
 		{Pattern: "POST /v1/rollouts/{id}/pause", Caller: web.Operators, Sight: web.Scoped, Handler: ro.Pause, Doc: web.Doc{
-			ID: "pauseRollout", Summary: "Pause a rollout, with its catch-up rollouts: no further machine begins its change",
+			ID: "pauseRollout", Summary: "Pause a rollout, with its catch-up rollouts: no further machine begins its change. The id can also be the name of an artifact.",
 			In: api.ChangeRolloutRequest{}, Out: api.Rollout{},
 		}},
 		{Pattern: "POST /v1/rollouts/{id}/resume", Caller: web.Operators, Sight: web.Scoped, Handler: ro.Resume, Doc: web.Doc{

@@ -160,6 +160,7 @@ gates and deadlines. Its command has the first one's ID in retry_of.`,
 		},
 	}
 	cmd.Flags().StringVar(&req.ID, "rollout-id", "", rolloutIDHelp)
+	cmd.Flags().BoolVar(&req.Anyway, "anyway", false, anywayHelp)
 	return cmd
 }
 

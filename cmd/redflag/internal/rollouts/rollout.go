@@ -25,6 +25,7 @@ import (
 const (
 	watchHelp     = "show progress until every agent that is online has finished"
 	rolloutIDHelp = "ID of the new rollout; repeating a request with the same ID has no effect (default: a new ID)"
+	anywayHelp    = "retry although the rollout is paused, halted or aborted, or its version was rolled back"
 )
 
 func newRolloutCommand() *cobra.Command {
@@ -247,6 +248,8 @@ func nextStep(r api.Rollout, failures []api.ErrorClass) string {
 		return waits.UnprovedAdvice(r.ID)
 	case r.State == api.RolloutHalted:
 		return afterHalt(r)
+	case r.Cause == api.RolloutWithOther:
+		return "find the halted rollout with redflag rollout list, and roll it back or resume it; to continue only this one: redflag rollout resume " + r.ID
 	case stopped && !canRollBack(r):
 		return "redflag rollout resume " + r.ID + " to continue, or redflag rollout abort to end the rollout"
 	case stopped:

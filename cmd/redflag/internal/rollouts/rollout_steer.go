@@ -15,7 +15,7 @@ import (
 func newRolloutSteer() []*cobra.Command {
 	var reason string
 	pause := rolloutAction("pause ID", "Pause a rollout, also a finished one: no further machine begins to install its version",
-		"  redflag rollout pause r-01K9 --reason \"store opens\"", "pause",
+		"  redflag rollout pause r-01K9 --reason \"store opens\"\n  redflag rollout pause app --reason \"error rate\"", "pause",
 		func(string) any { return api.ChangeRolloutRequest{Reason: reason} })
 	pause.Flags().StringVar(&reason, "reason", "", "reason, shown with the rollout")
 	resume := rolloutAction("resume ID", "Resume a paused or halted rollout, or let the sites of a running one go on without their broken machines",
@@ -23,9 +23,17 @@ func newRolloutSteer() []*cobra.Command {
 	abort := rolloutAction("abort ID", "Abort a rollout for good, also a finished one: machines keep what they have, and no further one gets its version",
 		"  redflag rollout abort r-01K9", "cancel", func(string) any { return nil })
 	abort.Aliases = []string{"cancel"}
-	abort.Long = abort.Short + "." + blocksHelp
-	pause.Long = pause.Short + "." + blocksHelp
+	abort.Long = abort.Short + `.
+
+This also aborts the other rollouts of the version, within the scope of the rollout's creator. It spares
+earlier ones that have finished, and those that were created while this one was stopped, and names them.` + blocksHelp
+	pause.Long = pause.Short + `.
+
+ID can also be the name of an artifact. That pauses the rollouts of its newest version, and of each version
+that has an unfinished rollout.` + blocksHelp
 	resume.Long = resume.Short + `.
+
+After a halt, this also resumes the other rollouts of the version that the halt has paused.
 
 For a patch set, this unblocks the package versions that its stop has blocked, for all sets and policies.
 That also works after an abort, a rollback or a withdrawal; the rollout itself then stays aborted.`
@@ -72,6 +80,7 @@ window, and the command then says how to open it.` + blocksHelp
 	retry := rolloutAction("retry ID", "Repeat a rollout on all agents on which it failed, as a new rollout",
 		"  redflag rollout retry r-01K9", "retry", func(string) any { return again })
 	retry.Flags().StringVar(&again.ID, "rollout-id", "", rolloutIDHelp)
+	retry.Flags().BoolVar(&again.Anyway, "anyway", false, anywayHelp)
 	retry.Flags().Bool("watch", false, watchHelp)
 	retry.PreRun = func(*cobra.Command, []string) {
 		if again.ID == "" {

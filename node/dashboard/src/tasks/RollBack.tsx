@@ -10,6 +10,9 @@ import { turnTexts } from '../ui/Plan';
 import { assigns, changed, installsSet, isStopped, regionsOf, rolloutName } from '../ui/RolloutTable';
 import { Reach } from '../ui/Selectors';
 
+/** abortsOthers says what an abort does to the other rollouts of a version that is no patch set. */
+export const abortsOthers = 'Other rollouts of this version are aborted too, except earlier ones that have finished.';
+
 /** canRollBack reports whether a rollback of a rollout has something to undo or to prevent. */
 export function canRollBack(r: Rollout, assigned = false): boolean {
   if (!assigns(r) || r.follow_up_of !== undefined || r.no_rollback || r.partial) return false;
@@ -19,7 +22,7 @@ export function canRollBack(r: Rollout, assigned = false): boolean {
 /** useFollow returns a function that posts a request for a new rollout, and opens its page. */
 export function useFollow(r: Rollout, action: string) {
   const navigate = useNavigate();
-  return async (request: { id: string; plan?: Rollout['plan'] }) => {
+  return async (request: { id: string; plan?: Rollout['plan']; anyway?: boolean }) => {
     await call('POST', `/v1/rollouts/${r.id}/${action}`, request);
     await navigate({ to: '/rollouts/$id', params: { id: request.id }, search: {} });
   };
@@ -37,7 +40,7 @@ export function RollBack({ rollout: r, ...button }: { rollout: Rollout } & Butto
       body={(
         <Stack gap="sm">
           <Text size="sm">
-            The target of this rollout is <Reach selector={r.selector} />. No further machine gets {rolloutName(r)} from it.{' '}
+            The target of this rollout is <Reach selector={r.selector} />. No further machine gets {rolloutName(r)} from it.{!installsSet(r) && ` ${abortsOthers}`}{' '}
             {changed(r) > 0
               ? <><b>{plural(changed(r), 'machine')}</b> in {regionsOf(r)} {changed(r) === 1 ? 'returns' : 'return'} to the version before, and so does each that got it later.</>
               : 'Each machine that got it later returns to the version before.'}

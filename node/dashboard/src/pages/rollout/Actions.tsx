@@ -1,14 +1,15 @@
 import { Stack, Text } from '@mantine/core';
 import { useQuery } from '@tanstack/react-query';
-import type { ReactNode } from 'react';
+import { useState, type ReactNode } from 'react';
 import { call } from '../../api/client';
 import { queries } from '../../api/queries';
 import type { Rollout } from '../../api/types';
-import { canRollBack, RollBack, useFollow } from '../../tasks/RollBack';
+import { abortsOthers, canRollBack, RollBack, useFollow } from '../../tasks/RollBack';
 import { WillBlock } from '../../ui/Blocks';
 import { ConfirmButton } from '../../ui/Confirm';
 import { plural } from '../../ui/format';
 import { turnTexts } from '../../ui/Plan';
+import { Anyway } from '../../ui/Retry';
 import { assigns, failedCommands, failures, finished, goesOn, installsSet, isStopped, regionsOf, rolloutName, works } from '../../ui/RolloutTable';
 import { SeeWhy } from './Stopped';
 
@@ -99,6 +100,7 @@ export function Actions({ rollout: r }: { rollout: Rollout }) {
           body={(
             <Fates blocks={original && installsSet(r)} fates={[[open, `waiting in ${regionsOf(r)}: commands are cancelled`], [busy, 'with a command: requested to stop, but can still finish'], [finished(r), 'finished: keep what they have']]}>
               {original && `No further machine gets ${name} from this rollout, its catch-ups or its retries, and new machines get the version before. `}
+              {original && !installsSet(r) && `${abortsOthers} `}
               {installs && !original && `This only ends the commands on this page. To stop ${name} for all machines, abort rollout ${r.follow_up_of}. `}
               An aborted rollout cannot go on later.
             </Fates>
@@ -129,15 +131,19 @@ function Fates({ fates, blocks = false, children }: { fates: [number, string][];
 function RetryFailed({ rollout: r }: { rollout: Rollout }) {
   const retry = useFollow(r, 'retry');
   const stopped = r.state !== 'done' || r.wave < r.waves;
+  const [anyway, setAnyway] = useState(false);
   return (
     <ConfirmButton
-      bounded title="Retry the machines that failed?" action={`Retry ${plural(failedCommands(r), 'machine')}`} onConfirm={(id) => retry({ id })}
-      cli={`redflag rollout retry ${r.id}`}
+      bounded title="Retry the machines that failed?" action={`Retry ${plural(failedCommands(r), 'machine')}`} onOpen={() => setAnyway(false)}
+      onConfirm={(id) => retry({ id, ...(anyway && { anyway }) })} cli={`redflag rollout retry ${r.id}${anyway ? ' --anyway' : ''}`}
       body={(
-        <Fates fates={[[failedCommands(r), 'failed: get the same command again, in a new rollout'], [r.counts.succeeded ?? 0, 'succeeded: not affected']]}>
-          The retry keeps the windows, gates, soak and concurrency limits, and has no waves.
-          {stopped && ' It runs although this rollout has stopped, and leaves out the machines that timed out before they began.'}
-        </Fates>
+        <Stack gap="sm">
+          <Fates fates={[[failedCommands(r), 'failed: get the same command again, in a new rollout'], [r.counts.succeeded ?? 0, 'succeeded: not affected']]}>
+            The retry keeps the windows, gates, soak and concurrency limits, and has no waves.
+            {stopped && ' It leaves out the machines that timed out before they began.'}
+          </Fates>
+          {r.kind !== 'rollback' && <Anyway checked={anyway} set={setAnyway} />}
+        </Stack>
       )}
     >
       Retry failed…
