@@ -64,7 +64,7 @@ func (m *Machine) rowOf(ordinal uint32) *agentRow {
 func (m *Machine) IsRolledBack(agentID string, installed api.Installed) (withdrawn, returning bool) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	if !slices.ContainsFunc(m.index.assignments, func(a *assignment) bool { return len(a.row.Without) > 0 }) {
+	if !slices.ContainsFunc(m.index.assignments, func(a *assignment) bool { return len(a.row.Without) > 0 || !a.undone.IsEmpty() }) {
 		return false, false // fast path, because callers ask for every agent
 	}
 	ordinal, ok := m.index.ordinals[agentID]
@@ -77,7 +77,7 @@ func (m *Machine) IsRolledBack(agentID string, installed api.Installed) (withdra
 	i := slices.IndexFunc(m.index.assignments, func(a *assignment) bool {
 		return a.row.Artifact == installed.Name && a.row.Version == installed.Version && a.mayHaveReached(ordinal, agent)
 	})
-	if i < 0 || !slices.ContainsFunc(m.index.assignments[i].row.Without, func(s api.Selector) bool { return s.Matches(agent) }) {
+	if i < 0 || !m.index.assignments[i].hasRollbackFor(ordinal, agent) {
 		return false, false
 	}
 	return true, slices.ContainsFunc(m.index.active, func(r *activeRollout) bool {

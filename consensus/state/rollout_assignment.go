@@ -39,6 +39,9 @@ type assignmentRow struct {
 	// their rollback has not finished or has failed.
 	Without []api.Selector `cbor:"16,keyasint,omitempty"`
 	Kept    []byte         `cbor:"17,keyasint,omitempty"`
+	// Undone is a bitmap of the agents that a rollback has taken the version from. Unlike Without, it holds whatever their
+	// labels become.
+	Undone []byte `cbor:"27,keyasint,omitempty"`
 	// FollowUps is the number of follow-up rollouts, and FollowUp is the ID of the latest one.
 	FollowUps int    `cbor:"14,keyasint,omitempty"`
 	FollowUp  string `cbor:"15,keyasint,omitempty"`
@@ -83,7 +86,7 @@ type assignmentRow struct {
 type assignment struct {
 	row                             assignmentRow
 	reached, excluded, failed, kept *roaring.Bitmap
-	done, lateFailed                *roaring.Bitmap
+	done, lateFailed, undone        *roaring.Bitmap
 	noted, unseen, skipped, lost    *roaring.Bitmap
 	set                             *patchSet // nil unless the version is a patch set whose contents are known
 }
@@ -92,7 +95,7 @@ type assignment struct {
 func (a *assignment) bitmapFields() map[**roaring.Bitmap]*[]byte {
 	all := map[**roaring.Bitmap]*[]byte{
 		&a.reached: &a.row.Reached, &a.excluded: &a.row.Excluded, &a.failed: &a.row.Failed, &a.kept: &a.row.Kept,
-		&a.done: &a.row.Done, &a.lateFailed: &a.row.Late.Failed,
+		&a.done: &a.row.Done, &a.lateFailed: &a.row.Late.Failed, &a.undone: &a.row.Undone,
 		&a.noted: &a.row.Noted, &a.unseen: &a.row.Unseen, &a.skipped: &a.row.Skipped, &a.lost: &a.row.Lost,
 	}
 	for _, run := range a.row.Awaited {
@@ -148,6 +151,7 @@ func (x *index) coveredAgents(a *assignment) *roaring.Bitmap {
 	if a.set != nil {
 		out.AndNot(a.set.foreign)
 	}
+	out.AndNot(roaring.AndNot(a.undone, a.kept))
 	for _, s := range a.row.Without {
 		out.AndNot(roaring.AndNot(x.selectAgents(s), a.kept))
 	}
@@ -366,7 +370,7 @@ func (x *executionRow) isPermanentFailure() bool {
 // Results from the agent's previous machine do not count.
 func (t *tx) forgetResults(ordinal uint32) {
 	for _, a := range t.machine.index.assignments {
-		for _, agents := range []*roaring.Bitmap{a.reached, a.excluded, a.failed, a.kept, a.done, a.noted, a.skipped, a.lost} {
+		for _, agents := range []*roaring.Bitmap{a.reached, a.excluded, a.failed, a.kept, a.undone, a.done, a.noted, a.skipped, a.lost} {
 			if agents.Contains(ordinal) {
 				agents.Remove(ordinal)
 				t.putAssignment(a)

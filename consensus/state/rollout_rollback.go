@@ -23,7 +23,12 @@ func CanRollBack(kind api.Kind) bool {
 
 // isRolledBackFor reports whether an agent should no longer have the assigned version, because of a rollback.
 func (a *assignment) isRolledBackFor(ordinal uint32, agent *api.Agent) bool {
-	return !a.kept.Contains(ordinal) && slices.ContainsFunc(a.row.Without, func(s api.Selector) bool { return s.Matches(agent) })
+	return !a.kept.Contains(ordinal) && a.hasRollbackFor(ordinal, agent)
+}
+
+// hasRollbackFor reports whether a rollback of the assigned version selects an agent, or has taken the version from it.
+func (a *assignment) hasRollbackFor(ordinal uint32, agent *api.Agent) bool {
+	return a.undone.Contains(ordinal) || slices.ContainsFunc(a.row.Without, func(s api.Selector) bool { return s.Matches(agent) })
 }
 
 // isFullyRolledBack reports whether a rollback has ended the assignment of this version for all agents that the
@@ -230,10 +235,12 @@ func (t *tx) settleRollback(c *command, row *executionRow) {
 		// This is a migrated rollback, which changed the assignments when it was created.
 	case r.FollowUpOf != "" && stays:
 		t.keepVersion(r, agent)
-	case r.FollowUpOf == "" && !stays:
+	case r.FollowUpOf != "":
+		t.rememberUndone(r, r.Undoes, agent)
+	case !stays:
 		// This includes an agent that was offline. A later rollout (a follow-up) rolls that agent back.
 		t.unassignRolledBack(r, agent)
-	case r.FollowUpOf == "" && row.isPermanentFailure():
+	case row.isPermanentFailure():
 		// The rollback has failed, so the patch set that the agent has now is stopped. That set may differ from the one
 		// that the agent had when the rollback was created.
 		t.stopLastSets(r, agent, &r.Selector)
@@ -255,7 +262,28 @@ func (t *tx) unassignRolledBack(r *rolloutRow, agents *roaring.Bitmap) {
 		if a.isUndoneBy(r) {
 			t.unassign(a, r)
 			a.kept = roaring.AndNot(a.kept, agents)
-			a.excluded = roaring.Or(a.excluded, elsewhere)
+			if !t.hasNewRules() {
+				a.excluded = roaring.Or(a.excluded, elsewhere)
+			}
+		}
+	}
+	t.rememberUndone(r, r.Undoes, agents)
+}
+
+// rememberUndone keeps a version from the agents that rollback r has taken it from, in all earlier rollouts of that version.
+// That includes rollouts that do not select the agents now, because a label can change that.
+func (t *tx) rememberUndone(r *rolloutRow, version string, agents *roaring.Bitmap) {
+	if !t.hasNewRules() || agents.IsEmpty() {
+		return
+	}
+	rollback := r
+	if own := t.machine.index.assignmentOf(r); own != nil { // a follow-up is younger than the rollback that it completes
+		rollback = &rolloutRow{Index: own.row.UndoneAt}
+	}
+	for _, a := range t.machine.index.assignments {
+		if a.row.Artifact == r.Artifact && a.row.Version == version && a.isOlderThan(rollback) {
+			a.undone = roaring.Or(a.undone, agents)
+			t.recordRollbackIndex(a, rollback)
 		}
 	}
 }
@@ -290,6 +318,7 @@ func (t *tx) unassignLatest(r *rolloutRow, ordinal uint32) {
 		}
 		t.putAssignment(a)
 		if !a.failed.Contains(ordinal) {
+			t.rememberUndone(r, a.row.Version, roaring.BitmapOf(ordinal))
 			return
 		}
 		latest = false

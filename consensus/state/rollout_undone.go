@@ -111,6 +111,7 @@ func (t *tx) overruleRollback(a *assignment) bool {
 		return false
 	}
 	a.row.RedoneAt = t.index
+	a.undone = roaring.AndNot(a.undone, held)
 	a.row.Without = slices.DeleteFunc(slices.Clone(a.row.Without), func(s api.Selector) bool { return x.selectAgents(s).Intersects(held) })
 	a.excluded = roaring.AndNot(a.excluded, held)
 	t.putAssignment(a)

@@ -227,7 +227,8 @@ func (j *judge) checkDue(m *machine, shown []api.Desired) {
 // since; or another set that had brought one of its packages. A rollback is also for machines that match it later.
 func (j *judge) tookBack(o *order, m *machine) bool {
 	return slices.ContainsFunc(j.orders, func(back *order) bool {
-		selected := j.matches(back.to, m.Name, back.at) || j.matches(back.to, m.Name, time.Now())
+		selected := j.matches(back.to, m.Name, back.at) || j.matches(back.to, m.Name, time.Now()) ||
+			slices.ContainsFunc(m.changes, func(c *change) bool { return c.order == back })
 		if back.undoes == nil || !selected {
 			return false
 		}

@@ -67,7 +67,7 @@ var rules = map[rule]string{
 	rulePaused:  "A paused policy creates no rollout, and its pause blocks nothing and fails no run.",
 	ruleExclude: "No set brings an excluded version to a machine that has heard of the exclusion.",
 	ruleCutOff:  "A node that is cut off passes on every stop that it knows.",
-	ruleReturn:  "A machine gets a version that it has rolled back only from a rollout that was created or resumed after that.",
+	ruleReturn:  "A machine gets a version that it has rolled back only from a rollout that was created or resumed after that, whatever its labels become.",
 	ruleCycle:   "Waits form no cycle.",
 	rulePerson:  "Each wait for a person has an open event, which names a command that ends it.",
 
