@@ -142,6 +142,13 @@ func (m *Machine) AgentsOfOtherReleases(set string) *roaring.Bitmap {
 // the new release. A machine that already has the new release skips the set. s may be nil.
 func (s *patchSet) isReleaseUpgrade() bool { return s != nil && s.row.UpgradeFrom != "" }
 
+// isOnlyForMembers reports whether an assignment is only for the machines that its rollout was created with. That holds
+// for a release upgrade, because a later machine would get it without a canary, and could not undo it.
+func (a *assignment) isOnlyForMembers() bool { return a.row.Level > 0 && a.set.isReleaseUpgrade() }
+
+// takesLaterMachines reports whether machines that match the selector only now get the assigned version.
+func (a *assignment) takesLaterMachines() bool { return a.isInForce() && !a.isOnlyForMembers() }
+
 // IsUpgrade reports whether a patch set is known to be a release upgrade. It only reads memory.
 func (m *Machine) IsUpgrade(set string) bool {
 	m.mu.RLock()

@@ -2,6 +2,7 @@ package state
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -102,4 +103,23 @@ func TestMachineThatIsNotReadyForAnUpgradeBlocksNothing(t *testing.T) {
 	require.Equal(t, []string{"libc6 2.41"}, r.blockedVersions(), "a machine that had begun before the halt")
 	r.must(resumeOf("a"))
 	require.Empty(t, r.Blocks(nil))
+}
+
+func TestUpgradeCoversOnlyTheMachinesOfItsCreation(t *testing.T) {
+	for level, later := range map[int]map[string]bool{Floor: {"a": true}, Level: {}} {
+		r := town(t, 2)
+		r.must(firstNode, announce("n1", level))
+		s := setWith("libc6 2.41")
+		s.Upgrade = &api.ReleaseUpgrade{From: "bookworm", To: "trixie"}
+		r.rollsOutSet("a", s)
+		r.installsSet("a", 0, api.StateSucceeded, changing(0))
+		r.wait(15 * 24 * time.Hour)
+		r.must(enrol(agentName(2), "eu", "t1", nil))
+		if level == Floor {
+			r.must(announce("n1", Level)) // a rollout that is under way keeps its plan
+		}
+		r = fromSnapshot(t, r)
+		require.Equal(t, map[string]bool{"a": true}, r.lackedSets(1), "it was off")
+		require.Equal(t, later, r.lackedSets(2), "level %d", level)
+	}
 }

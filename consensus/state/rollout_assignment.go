@@ -131,7 +131,7 @@ func (a *assignment) appliesTo(ordinal uint32, agent *api.Agent) bool {
 // hasReached reports whether the rollout of the assigned version has got as far as an agent: either the agent's wave
 // has opened, or the version now applies to all agents that match the selector.
 func (a *assignment) hasReached(ordinal uint32, agent *api.Agent) bool {
-	return (a.isInForce() || a.reached.Contains(ordinal)) && a.row.Selector.Matches(agent)
+	return (a.takesLaterMachines() || a.reached.Contains(ordinal)) && a.row.Selector.Matches(agent)
 }
 
 // mayHaveReached reports whether an agent may have got the version from the assignment, now or earlier.
@@ -143,7 +143,7 @@ func (a *assignment) mayHaveReached(ordinal uint32, agent *api.Agent) bool {
 // returns true.
 func (x *index) coveredAgents(a *assignment) *roaring.Bitmap {
 	out := a.reached.Clone()
-	if a.isInForce() {
+	if a.takesLaterMachines() {
 		out.Or(x.selectAgents(a.row.Selector))
 	}
 	out.And(x.selectAgents(a.row.Selector))

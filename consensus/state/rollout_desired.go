@@ -42,7 +42,7 @@ func (m *Machine) AssignmentsIn(scope *api.Selector) []api.Assignment {
 // appliesToNewAgents reports whether an agent that enrolled now and matched the selector would get the assigned
 // version.
 func (x *index) appliesToNewAgents(a *assignment) bool {
-	return a.isInForce() && !a.isFullyRolledBack() && !x.isSuperseded(a)
+	return a.takesLaterMachines() && !a.isFullyRolledBack() && !x.isSuperseded(a)
 }
 
 func (r *assignmentRow) toAPIAssignment() api.Assignment {

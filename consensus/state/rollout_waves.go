@@ -335,6 +335,9 @@ func (t *tx) joinDynamicRollouts(agent *api.Agent, ordinal uint32) {
 		if !a.row.Plan.Dynamic || !a.row.closedAt().IsZero() || !a.row.Selector.Matches(agent) || t.isMemberOf(a, ordinal) {
 			continue
 		}
+		if assigned := t.machine.index.assignmentOf(&a.row); assigned != nil && assigned.isOnlyForMembers() {
+			continue
+		}
 		t.addMember(a, agent, ordinal)
 	}
 }

@@ -23,7 +23,7 @@ function reachOf(r: Rollout, original: Rollout | undefined): { pause: string; re
   const pause = `No further machine begins to install ${name} until you resume, and new machines get the version before. This also pauses ${together}.`;
   if (first === undefined || r.retry_of === undefined) {
     const releases = blocks ? ' It unblocks the package versions that the stop has blocked, for all sets and policies.' : '';
-    return { pause, blocks, resume: `Once all waves have opened, new machines and those that were off get ${name} too. This also resumes ${together}.${releases}` };
+    return { pause, blocks, resume: `Once all waves have opened, ${r.no_rollback ? 'machines' : 'new machines and those'} that were off get ${name} too. This also resumes ${together}.${releases}` };
   }
   if (JSON.stringify(r.selector) !== JSON.stringify(original?.selector)) {
     return {
