@@ -269,6 +269,9 @@ type Plan struct {
 	// FetchAhead, which takes precedence, such a machine begins only if a node allows that in its window. A metered machine
 	// does not download early in the first of several waves.
 	DownloadEarly bool `json:"download_early,omitempty" cbor:"21,keyasint,omitempty"`
+	// AtOnce lets all machines of a rollback begin outside of SettingWindows, as broken ones do anyway. A reboot still waits
+	// for the window, and an agent's own windows still count. It needs the role admin, as that setting does.
+	AtOnce bool `json:"at_once,omitempty" cbor:"22,keyasint,omitempty"`
 }
 
 // Defaults of Plan.Timeout and Plan.Expiry.
@@ -458,6 +461,9 @@ func (r *CreateRolloutRequest) ValidateForm() error {
 	}
 	if len(r.Reason) > maxRolloutReason || strings.ContainsFunc(r.Reason, unicode.IsControl) {
 		return Errorf(CodeInvalid, "the reason must be one line of up to %d bytes", maxRolloutReason).WithHint("name a ticket instead of quoting it")
+	}
+	if r.Plan.AtOnce && r.Kind != KindRollback {
+		return Errorf(CodeInvalid, "only a rollback can begin at once").WithHint("leave at_once out")
 	}
 	if err := r.Plan.validateForm(); err != nil {
 		return err

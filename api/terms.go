@@ -14,6 +14,8 @@ type Terms struct {
 	DownloadEarly bool `json:"download_early,omitempty"`
 	// IgnoreWindowsUntil is that of the Plan.
 	IgnoreWindowsUntil time.Time `json:"ignore_windows_until,omitzero"`
+	// AtOnce means that a rollback begins outside of the windows of the settings. Its reboot waits for them.
+	AtOnce bool `json:"at_once,omitempty"`
 	// Turn means that the change needs the turn of the machine's site, which only a node can give.
 	Turn bool `json:"turn,omitempty"`
 	// Timeout limits the time that the command works. Waiting does not count.
@@ -40,6 +42,9 @@ const (
 func (p *Plan) validateTerms() error {
 	if len(p.FetchWindows) > 0 && !p.FetchAhead {
 		return Errorf(CodeInvalid, "a window for fetching needs a rollout that fetches ahead").WithHint("add --fetch-ahead")
+	}
+	if p.AtOnce && len(p.Windows) > 0 {
+		return Errorf(CodeInvalid, "a rollback cannot both begin at once and wait for a window").WithHint("use either --now or --window")
 	}
 	if p.OverrideHoldsAfter < 0 {
 		return Errorf(CodeInvalid, "the time after which holds are overridden is negative").WithHint("use a time such as 3d")

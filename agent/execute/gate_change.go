@@ -123,7 +123,11 @@ func (e *Executor) postponeChange(t *task) error {
 // condition, and the holds (requests of people or applications to postpone changes).
 func (e *Executor) whyChangeWaits(t *task) *wait {
 	now := time.Now()
-	if why := e.calendarWait(t); why.Code != "" && !e.ignoresWindows(t) {
+	calendar := e.calendar(t)
+	if e.beginsAtOnce(t) {
+		calendar.IgnoreWindows(nextMinute(now))
+	}
+	if why := calendar.Closed(now); why.Code != "" && !e.ignoresWindows(t) {
 		return &wait{Wait: why, until: nextMinute(now)}
 	}
 	if why := e.readinessWait(t); why.Code != "" {
@@ -133,6 +137,14 @@ func (e *Executor) whyChangeWaits(t *task) *wait {
 		return &wait{Wait: e.holdWaitReason(t, all[0]), until: now.Add(recheckPause)}
 	}
 	return nil
+}
+
+// beginsAtOnce reports whether a task is a rollback that may begin outside of the windows of the settings. Once it has begun,
+// they count again, so that its reboot waits for them.
+func (e *Executor) beginsAtOnce(t *task) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return t.terms.AtOnce && t.cmd.Kind == api.KindRollback && !t.hasRight(uncancellable)
 }
 
 // calendarWait returns why a maintenance window or a freeze (a period without changes) forbids a task's change now. The

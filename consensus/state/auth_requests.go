@@ -291,7 +291,7 @@ func (t *tx) authorize(by api.Operator, signed *Signed, change body) *api.Error 
 // of such a rollout, because a retry keeps the plan.
 func ignoresWindows(change body) bool {
 	rollout, ok := change.(CreateRollout)
-	return ok && rollout.plan().IgnoreWindows
+	return ok && (rollout.plan().IgnoreWindows || rollout.plan().AtOnce)
 }
 
 // RequestRule returns the role that a route needs. scoped means that operators with a scope may use the route too.
@@ -344,7 +344,9 @@ func (r requested[B]) withNodeDefaults(want, got CreateRollout) CreateRollout {
 	if plan.Retries == nil {
 		plan.Retries = chosen.Retries
 	}
-	want.Anyway = want.Anyway && r.tx.hasNewRules() // nodes at Floor do not read it
+	if !r.tx.hasNewRules() { // nodes at Floor do not read these
+		want.Anyway, plan.AtOnce = false, false
+	}
 	want.Renews = got.Renews && MayRenew(want)
 	plan.Timeout = cmp.Or(plan.Timeout, chosen.Timeout)
 	plan.Expiry = cmp.Or(plan.Expiry, chosen.Expiry)

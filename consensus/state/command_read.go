@@ -110,6 +110,9 @@ func (m *Machine) undeliveredCommands(agentID string, held []string, now time.Ti
 			continue
 		}
 		c := unfinishedCommand{command: command, plan: *r.row.planWithOverrideEnd(), wait: wait}
+		if m.index.goesBackAtOnce(&r.row, ordinal) {
+			c.plan = waits.Lifted(c.plan)
+		}
 		if wait.Code == "" {
 			c.payload = m.downloadSizeLocked(r, &c.command)
 		}

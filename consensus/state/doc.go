@@ -35,7 +35,7 @@
 //   - Which machines go first: rollout_waves.go, rollout_offline.go, rollout_make_way.go, rollout_stand_ins.go.
 //   - What counts as a success: rollout_evidence.go, rollout_proof.go, rollout_absent.go.
 //   - One machine of a site at a time: rollout_turns.go, rollout_broken.go.
-//   - Rollbacks: rollout_rollback.go, rollout_rollback_selected.go, rollout_undone.go.
+//   - Rollbacks: rollout_rollback.go, rollout_rollback_selected.go, rollout_rollback_at_once.go, rollout_undone.go.
 //   - The life of a command: command_lease.go, command_announce.go, command_reports.go, rollout_expiry.go,
 //     rollout_history.go.
 //

@@ -43,7 +43,7 @@ type CreateRollout struct {
 }
 
 func (e CreateRollout) level() int {
-	if e.OnlySelected || e.Anyway {
+	if e.OnlySelected || e.Anyway || e.plan().AtOnce {
 		return Level
 	}
 	return Floor

@@ -52,6 +52,9 @@ func (m *Machine) AddCommandTerms(c *api.Command) {
 		IgnoreWindowsUntil: a.row.planWithOverrideEnd().IgnoreWindowsUntil,
 		SkipsEmpty:         a.row.installsPatchSet(),
 	}
+	if ordinal, ok := m.index.ordinals[c.AgentID]; ok {
+		c.Terms.AtOnce = m.index.goesBackAtOnce(&a.row, ordinal)
+	}
 	if plan.OverrideHoldsAfter > 0 {
 		c.Terms.HoldsEnd = a.row.CreatedAt.Add(time.Duration(plan.OverrideHoldsAfter))
 	}

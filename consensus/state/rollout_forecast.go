@@ -29,6 +29,8 @@ type RemainingWork struct {
 	// Released has the unfinished agents of the opened waves. Sent has the agents that have received their command.
 	// Rebooting has the agents that only have a reboot left.
 	Released, Sent, Rebooting *roaring.Bitmap
+	// AtOnce has the agents of a rollback that do not wait for their maintenance windows, and have yet to begin.
+	AtOnce *roaring.Bitmap
 	// Retries has the earliest time of the next try, for up to maxRowsRead agents that wait for one.
 	Retries map[uint32]time.Time
 	// Refills means that other agents can replace offline ones in the current wave. Later lists the waves after it.
@@ -58,6 +60,7 @@ func (m *Machine) remainingWorkLocked(a *activeRollout) RemainingWork {
 		ID: r.ID, Kind: r.Kind, Artifact: r.Artifact, Version: r.Version, Undoes: r.Undoes, Plan: *r.planWithOverrideEnd(),
 		Released: roaring.And(a.unfinishedSet(), m.index.all), Sent: a.open.Clone(), Rebooting: a.halfway.Clone(),
 	}
+	c.AtOnce = m.index.goingBackAtOnce(r, roaring.AndNot(roaring.Or(c.Released, a.waiting), a.halfway))
 	c.Retries = map[uint32]time.Time{}
 	for it := a.retries.Iterator(); it.HasNext() && len(c.Retries) < maxRowsRead; {
 		var x executionRow

@@ -65,6 +65,13 @@ func (j *judge) brokeAt(c *change, certain bool) time.Time {
 	return time.Time{}
 }
 
+// knownBroken reports whether RedFlag must have noticed by a time that a change has broken its machine, and nobody has
+// presumed it well since.
+func (j *judge) knownBroken(c *change, at time.Time) bool {
+	broke := j.brokeAt(c, true)
+	return !broke.IsZero() && broke.Before(at) && !j.resumed(c.Release.Artifact, c.Began, time.Now())
+}
+
 // down reports whether a machine was broken at a time by a change of an artifact for which it had a turn.
 func (j *judge) down(m *machine, artifact string, at time.Time) bool {
 	last := m.latest(artifact, at)
@@ -105,6 +112,9 @@ func (j *judge) checkRollbacksCome(m *machine) {
 			all := m.before(artifact, at)
 			has := (!o.selects || j.matches(o.to, m.Name, o.at)) && len(all) > 1 && all[0].Succeeded() && all[len(all)-1].order == o.undoes && all[len(all)-1].Succeeded()
 			own, _ := j.windowsOf(m, at)
+			if o.now || (has && len(o.windows) == 0 && j.knownBroken(all[len(all)-1], o.at)) {
+				own = nil
+			}
 			newer := slices.ContainsFunc(j.orders, func(n *order) bool {
 				return n != o && n.release.Artifact == artifact && n.at.After(o.undoes.at) && n.at.Before(at)
 			})

@@ -40,9 +40,17 @@ func (j *judge) checkWindows(c *change) {
 	if !open(c.order.windows, c.Began) {
 		j.began(j.blame(c, ruleWindow), c, "outside the window of %s", c.order.id)
 	}
-	if own, since := j.windowsOf(c.on, c.Began); !open(own, c.Began) && j.heard(c.on, since, c.Began) {
+	if own, since := j.windowsOf(c.on, c.Began); !open(own, c.Began) && j.heard(c.on, since, c.Began) && !j.mayGoBackAtOnce(c) {
 		j.began(ruleWindow, c, "outside the window of its settings")
 	}
+}
+
+// mayGoBackAtOnce reports whether a change is a rollback with --now, or on a machine that RedFlag may know to be broken.
+func (j *judge) mayGoBackAtOnce(c *change) bool {
+	broken := slices.ContainsFunc(c.on.before(c.Release.Artifact, c.Began), func(earlier *change) bool {
+		return earlier.Unhealthy || !j.brokeAt(earlier, false).IsZero()
+	})
+	return c.Rollback && len(c.order.windows) == 0 && (c.order.now || broken)
 }
 
 // freezes returns the periods in a value of the setting.

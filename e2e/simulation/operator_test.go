@@ -42,6 +42,7 @@ type order struct {
 	undoes  *order // set for a rollback
 	to      api.Selector
 	selects bool   // a rollback has its own --to
+	now     bool   // a rollback has --now
 	policy  string // empty for a person
 
 	waves                  []api.Wave
@@ -103,6 +104,7 @@ func (op *operator) typed(cmd *cobra.Command) {
 		if o.inherits = !cmd.Flags().Changed("per-site"); o.inherits {
 			o.perSite = undone.perSite
 		}
+		o.now = must(cmd.Flags().GetBool("now"))
 		if o.selects = cmd.Flags().Changed("to"); o.selects {
 			o.to = must(api.ParseSelector(must(cmd.Flags().GetStringArray("to"))...))
 		}

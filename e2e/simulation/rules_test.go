@@ -74,7 +74,7 @@ var rules = map[rule]string{
 	ruleSelected: "A rollback with --to changes only selected machines, and its rollout brings the version to none of them afterwards.",
 	ruleVersion:  "A halt for failures stops the other rollouts of its version, an abort all but the earlier finished ones, and no retry passes a stop unasked.",
 
-	ruleWindow:   "No change begins outside a window.",
+	ruleWindow:   "No change begins outside a window, but for a rollback on a broken machine or with --now.",
 	ruleFreeze:   "Only rollbacks and urgent installs begin during a freeze.",
 	ruleHold:     "No change begins during a hold.",
 	ruleGate:     "No change begins while one of its gates is closed.",

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/RoaringBitmap/roaring/v2"
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
 
@@ -35,7 +34,7 @@ func BenchmarkSchedule(b *testing.B) {
 	for b.Loop() {
 		waves, err := m.PlannedWaves(e.Plan, m.EnrolledAgents())
 		require.NoError(b, err)
-		s := newSchedule(e.Plan, waves, calendarsOf(m, e.Kind, e.Plan, m.EnrolledAgents(), roaring.New(), unseen).all, newYear, newYear.Add(14*day))
+		s := newSchedule(e.Plan, waves, calendarsOfNew(m, e, m.EnrolledAgents(), unseen).all, newYear, newYear.Add(14*day))
 		require.EqualValues(b, agents/2, s.never.GetCardinality())
 	}
 }

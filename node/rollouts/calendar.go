@@ -53,8 +53,8 @@ type calendars struct {
 }
 
 // calendarsOf returns the calendars of some members of a rollout. Those in alone have their commands, and may begin them
-// with settings that are out of date.
-func calendarsOf(st *state.Machine, kind api.Kind, plan *api.Plan, members, alone *roaring.Bitmap, seen func(uint32) presence.Sighting) calendars {
+// with settings that are out of date. Those in atOnce roll back outside of their windows.
+func calendarsOf(st *state.Machine, kind api.Kind, plan *api.Plan, members, alone, atOnce *roaring.Bitmap, seen func(uint32) presence.Sighting) calendars {
 	type key struct {
 		zone, windows string
 		uninformed    bool
@@ -64,12 +64,16 @@ func calendarsOf(st *state.Machine, kind api.Kind, plan *api.Plan, members, alon
 	if plan.IgnoreWindowsUntil.IsZero() { // the rollout may be yet to be created
 		plan = new(waits.WithLiftEnd(*plan, time.Now()))
 	}
+	lifted := waits.Lifted(*plan)
 	out := calendars{of: make(map[uint32]*calendar, members.GetCardinality())}
 	for _, group := range st.GroupByMaintenance(members) {
 		same := map[key]*calendar{}
 		group.Agents.Iterate(func(ordinal uint32) bool {
 			s := seen(ordinal)
 			k := key{s.Zone, s.Windows, s.Uninformed && alone.Contains(ordinal), waits.TooOld(kind, s.Protocol).Code != "", waits.LiftEnd(plan, s.Protocol)}
+			if atOnce.Contains(ordinal) {
+				k.liftEnd = waits.LiftEnd(&lifted, s.Protocol)
+			}
 			if same[k] == nil {
 				machine := api.Machine{Zone: k.zone, Windows: k.windows}
 				c := &calendar{agents: roaring.New(), tooOld: k.tooOld, answers: map[int64]time.Time{}, expires: group.Expires, settled: group.Settled}
@@ -86,6 +90,11 @@ func calendarsOf(st *state.Machine, kind api.Kind, plan *api.Plan, members, alon
 		})
 	}
 	return out
+}
+
+// calendarsOfNew returns the calendars of the members of a rollout that is yet to be created.
+func calendarsOfNew(st *state.Machine, e *state.CreateRollout, members *roaring.Bitmap, seen func(uint32) presence.Sighting) calendars {
+	return calendarsOf(st, e.Kind, e.Plan, members, roaring.New(), st.GoingBackAtOnce(*e, members), seen)
 }
 
 // first returns the first time from t on at which any of some machines may begin, or the zero time.

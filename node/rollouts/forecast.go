@@ -133,6 +133,8 @@ func (f *forecast) reasonOf(m member) api.Wait {
 		return verdict
 	case m.told && !waits.IsCalendar(told.Code) && !waits.IsVerdict(told.Code):
 		return told
+	case told.Code == waits.Window && f.Sent.Contains(m.ordinal) && f.AtOnce.Contains(m.ordinal): // an earlier agent keeps its window
+		return told
 	}
 	if c := f.calendars.of[m.ordinal]; c != nil {
 		if closed := c.Closed(f.now); closed.Code != "" {

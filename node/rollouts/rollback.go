@@ -92,6 +92,10 @@ func (ro *Rollouts) undoable(ctx context.Context, id string, req api.RollbackReq
 	if err := req.Plan.Validate(); err != nil {
 		return api.Rollout{}, err
 	}
+	if by := access.OperatorOf(ctx); (req.Plan.AtOnce || req.Plan.IgnoreWindows) && by.Role.Rank() < api.OperatorAdmin.Rank() {
+		return api.Rollout{}, api.Errorf(api.CodeDenied, "a rollback that ignores %s needs the role %s", api.SettingWindows, api.OperatorAdmin).
+			WithHint("ask an admin, or leave --now out: broken machines go back at once anyway")
+	}
 	of, err := view.Of(ctx, ro.replica).Rollout(id)
 	switch {
 	case err != nil:

@@ -104,7 +104,7 @@ func (ro *Rollouts) upcoming(v *view.View, selector api.Selector, within time.Du
 			continue
 		}
 		v.NarrowCourse(&course)
-		f := newForecast(&course, calendarsOf(st, course.Kind, &course.Plan, members, course.Sent, seen.sighting), now)
+		f := newForecast(&course, calendarsOf(st, course.Kind, &course.Plan, members, course.Sent, course.AtOnce, seen.sighting), now)
 		for _, c := range ro.changesOf(v, f, roaring.And(members, selected), seen) {
 			switch {
 			case c.At.IsZero():

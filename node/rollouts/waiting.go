@@ -64,7 +64,7 @@ func (ro *Rollouts) addWaits(v *view.View, rolloutID string, commands []*api.Com
 	if !roaring.AndNot(ordinals, course.Released).IsEmpty() { // the time of a later wave depends on all others
 		ordinals.Or(membersOf(course))
 	}
-	calendars := calendarsOf(st, course.Kind, &course.Plan, ordinals, course.Sent, func(ordinal uint32) presence.Sighting {
+	calendars := calendarsOf(st, course.Kind, &course.Plan, ordinals, course.Sent, course.AtOnce, func(ordinal uint32) presence.Sighting {
 		if s, ok := seen[ordinal]; ok {
 			return s
 		}

@@ -48,7 +48,7 @@ func (ro *Rollouts) Preview(ctx context.Context, req api.CreateRolloutRequest, l
 	estimate.Warnings = append(estimate.Warnings, ro.foresee(e, members, now)...)
 	estimate.Warnings = append(estimate.Warnings, withoutFailureLimit(e)...)
 	estimate.Warnings = append(estimate.Warnings, ro.rollbackWaits(ctx, &e, members)...)
-	calendars := calendarsOf(ro.replica.State(), e.Kind, e.Plan, members, roaring.New(), ro.survey(ctx).sighting)
+	calendars := calendarsOfNew(ro.replica.State(), &e, members, ro.survey(ctx).sighting)
 	estimate.Waves, estimate.End = forecastOfPlan(e.Plan, waves, calendars, now)
 	return nil
 }
@@ -65,7 +65,7 @@ func (ro *Rollouts) foresee(e state.CreateRollout, members *roaring.Bitmap, now 
 	if e.Renews {
 		deadline = now.Add(time.Duration(api.DefaultExpiry))
 	}
-	s := newSchedule(e.Plan, waves, calendarsOf(st, e.Kind, e.Plan, members, roaring.New(), unseen).all, now, deadline)
+	s := newSchedule(e.Plan, waves, calendarsOfNew(st, &e, members, unseen).all, now, deadline)
 	warnings := []string{
 		ro.neverOpen(s), ro.tooLate(&e, s, len(waves), now), ro.lowersAssignment(&e, members), ro.unproven(&e, waves, members),
 		ro.tooOld(e.Kind, members),
@@ -127,7 +127,7 @@ func (ro *Rollouts) neverOpen(s *schedule) string {
 		ro.machines(s.never), effect, ro.explainOne(s.never))
 }
 
-// rollbackWaits warns of the machines that keep the bad version until their windows open. Whoever gives a rollback
+// rollbackWaits warns of the healthy machines that keep the bad version until their windows open. Whoever gives a rollback
 // windows of its own expects it to wait.
 func (ro *Rollouts) rollbackWaits(ctx context.Context, e *state.CreateRollout, members *roaring.Bitmap) []string {
 	if e.Kind != api.KindRollback || len(e.Plan.Windows) > 0 {
@@ -135,7 +135,7 @@ func (ro *Rollouts) rollbackWaits(ctx context.Context, e *state.CreateRollout, m
 	}
 	now := time.Now()
 	closed := roaring.New()
-	for _, c := range calendarsOf(ro.replica.State(), e.Kind, e.Plan, members, roaring.New(), ro.survey(ctx).sighting).all {
+	for _, c := range calendarsOfNew(ro.replica.State(), e, members, ro.survey(ctx).sighting).all {
 		if c.Closed(now).Code == waits.Window {
 			closed.Or(c.agents)
 		}
@@ -143,8 +143,11 @@ func (ro *Rollouts) rollbackWaits(ctx context.Context, e *state.CreateRollout, m
 	if closed.IsEmpty() {
 		return nil
 	}
-	open := fmt.Sprintf(`redflag settings set "%s=daily 00:00-24:00" --agent %s --for 1h`, api.SettingWindows, ro.names(closed)[0])
-	return []string{"the rollback waits for the maintenance window of " + ro.machines(closed) + "; to open a machine's window for an hour: " + open}
+	warning := "the rollback waits for the maintenance window of " + ro.machines(closed)
+	if e.RollbackOf != "" && !e.Plan.AtOnce {
+		warning += "; to go back at once, repeat the command with --now"
+	}
+	return []string{warning}
 }
 
 func (ro *Rollouts) tooLate(e *state.CreateRollout, s *schedule, waves int, now time.Time) string {

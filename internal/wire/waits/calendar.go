@@ -82,6 +82,12 @@ func WithLiftEnd(plan api.Plan, created time.Time) api.Plan {
 	return plan
 }
 
+// Lifted returns the plan by which a machine begins that goes back at once: no window of the settings counts.
+func Lifted(plan api.Plan) api.Plan {
+	plan.IgnoreWindowsUntil = time.Date(9999, time.January, 1, 0, 0, 0, 0, time.UTC)
+	return plan
+}
+
 // LiftEnd returns until when a plan lifts the windows for an agent with a number of package protocol; zero if it does not.
 // An agent that gets only its update would keep to the windows of its settings anyway.
 func LiftEnd(plan *api.Plan, number int) time.Time {

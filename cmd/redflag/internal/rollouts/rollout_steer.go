@@ -42,6 +42,7 @@ That also works after an abort, a rollback or a withdrawal; the rollout itself t
 	back := api.RollbackRequest{}
 	var plan planFlags
 	var to []string
+	var now bool
 	rollback := rolloutAction("rollback ID", "Abort a rollout, and return all agents that have its version to the previous version",
 		"  redflag rollout rollback r-01K9 --watch\n  redflag rollout rollback r-01K9 --to agent:kiosk-17\n  redflag rollout rollback r-01K9 --wave 10% --success-threshold 95", "rollback",
 		func(string) any { return &back })
@@ -57,10 +58,12 @@ With --to, only those of the selected agents that have the version go back. The 
 the selected agents, and goes on for its others.
 
 The rollback keeps the rollout's --per-site and --per-label, unless you give others or --per-site 0.
-It keeps nothing else of its plan, such as its --window. But each machine waits for its own maintenance
-window, and the command then says how to open it.` + blocksHelp
+It keeps nothing else of its plan, such as its --window. A machine that the version has broken goes back
+at once. The others wait for their maintenance windows, unless you pass --now. A reboot always waits
+for the window.` + blocksHelp
 	rollback.Flags().StringVar(&back.ID, "rollout-id", "", rolloutIDHelp)
 	rollback.Flags().StringArrayVar(&to, "to", nil, "roll back only these machines: region:NAME, label:KEY=VALUE, agent:ID or all; may be repeated (default: the machines of the rollout)")
+	rollback.Flags().BoolVar(&now, "now", false, "let all machines go back outside of their maintenance windows, and not only broken ones; a reboot still waits; needs the role admin")
 	rollback.Flags().Bool("watch", false, watchHelp)
 	rollback.PreRunE = func(*cobra.Command, []string) (err error) {
 		if back.ID == "" {
@@ -74,6 +77,7 @@ window, and the command then says how to open it.` + blocksHelp
 			back.Selector = &selector
 		}
 		back.Plan, err = plan.plan()
+		back.Plan.AtOnce = now
 		return err
 	}
 	again := api.RetryRequest{}

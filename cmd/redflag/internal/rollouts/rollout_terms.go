@@ -66,6 +66,9 @@ func printTerms(out io.Writer, r *api.Rollout) {
 	if plan.IgnoreWindows {
 		fmt.Fprintf(out, "ignores maintenance windows until %s\n", cli.Stamp(plan.IgnoreWindowsUntil))
 	}
+	if plan.AtOnce {
+		fmt.Fprintln(out, "machines go back at once; a reboot waits for the maintenance window")
+	}
 	if plan.KeepEarlier {
 		fmt.Fprintln(out, "this rollout does not cancel pending installs of earlier versions")
 	}

@@ -139,7 +139,7 @@ export interface Plan {
   waves?: Wave[]; region_order?: string[]; success_percent?: number; max_failure_percent?: number;
   windows?: Window[]; gates?: Gates; retries?: Record<string, RetryRule>; timeout?: string; expiry?: string; soak?: string;
   fetch_ahead?: boolean; fetch_windows?: Window[]; download_early?: boolean; keep_earlier?: boolean; urgent?: boolean;
-  per_site?: number; per_label?: Record<string, number>; override_holds_after?: string; no_turns?: boolean; ignore_windows?: boolean;
+  per_site?: number; per_label?: Record<string, number>; override_holds_after?: string; no_turns?: boolean; ignore_windows?: boolean; at_once?: boolean;
 }
 export interface Assignment {
   artifact: string; version: string; selector: Selector; rollout: string; since: string; agents: number; current: number; differing: number;

@@ -3,6 +3,7 @@ import { useNavigate } from '@tanstack/react-router';
 import { useState } from 'react';
 import { call } from '../api/client';
 import type { Rollout } from '../api/types';
+import { useMay } from '../auth/session';
 import { WillBlock } from '../ui/Blocks';
 import { ConfirmButton } from '../ui/Confirm';
 import { plural } from '../ui/format';
@@ -31,12 +32,15 @@ export function useFollow(r: Rollout, action: string) {
 /** RollBack creates a rollout that undoes an install, with its follow-ups and retries. */
 export function RollBack({ rollout: r, ...button }: { rollout: Rollout } & ButtonProps) {
   const rollBack = useFollow(r, 'rollback');
-  const [atOnce, setAtOnce] = useState(false);
+  const [noTurns, setNoTurns] = useState(false);
+  const [now, setNow] = useState(false);
+  const mayHurry = useMay('admin', true);
   const turns = turnTexts(r.plan);
   return (
     <ConfirmButton
       {...button} bounded title={`Roll ${rolloutName(r)} back?`} action={changed(r) > 0 ? `Roll back ${plural(changed(r), 'machine')}` : 'Roll back'} danger
-      cli={`redflag rollout rollback ${r.id}${atOnce ? ' --per-site 0' : ''}`} onConfirm={(id) => rollBack({ id, plan: atOnce ? { no_turns: true } : {} })}
+      cli={`redflag rollout rollback ${r.id}${noTurns ? ' --per-site 0' : ''}${now ? ' --now' : ''}`}
+      onConfirm={(id) => rollBack({ id, plan: { ...(noTurns && { no_turns: true }), ...(now && { at_once: true }) } })}
       body={(
         <Stack gap="sm">
           <Text size="sm">
@@ -50,7 +54,9 @@ export function RollBack({ rollout: r, ...button }: { rollout: Rollout } & Butto
           </Text>
           {installsSet(r) && <WillBlock />}
           {turns.length > 0 && <Text size="sm">The rollback keeps the concurrency limits: {turns.join(', ')}.</Text>}
-          {turns.length > 0 && <Checkbox label="Drop the concurrency limits" description="All machines of a site roll back at once." checked={atOnce} onChange={() => setAtOnce(!atOnce)} />}
+          {turns.length > 0 && <Checkbox label="Drop the concurrency limits" description="All machines of a site roll back at once." checked={noTurns} onChange={() => setNoTurns(!noTurns)} />}
+          <Text size="sm">Broken machines go back at once, and the others in their maintenance windows. A reboot always waits for the window.</Text>
+          {mayHurry && <Checkbox label="Let all machines go back now" checked={now} onChange={() => setNow(!now)} />}
         </Stack>
       )}
     >
