@@ -122,6 +122,8 @@ func runsAService(you, kiosk *machine) {
 	you.fetch(".", repository+"/examples/service/clock")
 	p := you.open("examples/service/README.md")
 	p.through("systemctl enable", kiosk)
+	rollout := rolloutIn(p.through("rollout create", you))
 	p.rest(you)
 	kiosk.run("systemctl is-active clock.service")
+	you.run("redflag desired remove " + rollout) // it would fail on the device, which enrols later and has no such unit
 }
