@@ -115,7 +115,7 @@ func (e CreateRollout) create(t *tx) *api.Error {
 	t.inheritPlan(&row, members)
 	inPart := e.OnlySelected && !t.selectsWholeRollout(&row)
 	if row.PerAgent && !inPart {
-		t.endUndoneRollout(&row, members)
+		t.endUndoneRollout(&row, members, e.OnlySelected)
 	}
 	t.addRollout(row, members)
 	if inPart {
@@ -355,7 +355,7 @@ func (e CancelRollout) cancel(t *tx) *api.Error {
 	}
 	if a := t.machine.index.installAssignmentOf(&row); a != nil && row.FollowUpOf == "" {
 		t.blockEndedSet(a, api.BlockAborted, t.by.Scope, t.index)
-		t.abortOthers(a)
+		t.abortOthers(a, nil)
 		t.abortAssignment(a, false)
 		return nil
 	}

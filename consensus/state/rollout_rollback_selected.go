@@ -1,6 +1,8 @@
 package state
 
 import (
+	"cmp"
+
 	"github.com/RoaringBitmap/roaring/v2"
 
 	"redflag/api"
@@ -9,16 +11,21 @@ import (
 // A rollback ends the rollout that it undoes. If the operator has selected only some of the rollout's machines, it ends
 // the rollout for those, and the others go on.
 
-// endUndoneRollout aborts the rollout that a new rollback undoes. members are the agents that will roll back.
-func (t *tx) endUndoneRollout(back *rolloutRow, members *roaring.Bitmap) {
+// endUndoneRollout aborts the rollout that a new rollback undoes. members are the agents that will roll back. If the
+// operator has selected machines, the block and the abort of other rollouts stay within that selection.
+func (t *tx) endUndoneRollout(back *rolloutRow, members *roaring.Bitmap, onlySelected bool) {
 	x := t.machine.index
 	undone := x.installAssignmentOf(&rolloutRow{ID: back.RollbackOf, Kind: api.KindInstall})
 	if undone == nil || (!members.IsEmpty() && x.isOnlyVersion(undone)) {
 		t.abortFollowUps(back.RollbackOf)
 		return
 	}
-	t.blockEndedSet(undone, api.BlockRolledBack, t.by.Scope, t.index)
-	t.abortOthers(undone)
+	var selection *api.Selector
+	if onlySelected && !back.Selector.Contains(api.Selector{All: true}) {
+		selection = new(back.Selector)
+	}
+	t.blockEndedSet(undone, api.BlockRolledBack, cmp.Or(selection, t.by.Scope), t.index)
+	t.abortOthers(undone, selection)
 	t.abortAssignment(undone, true)
 }
 

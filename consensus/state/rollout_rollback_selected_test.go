@@ -92,3 +92,24 @@ func TestRollbackOfSelectedMachinesWaitsForTheLastNode(t *testing.T) {
 	require.True(t, r.IsTooNewChange(CreateRollout{OnlySelected: true}))
 	require.False(t, r.IsTooNewChange(CreateRollout{}))
 }
+
+func TestRollbackOfOneMachineAbortsNoWiderRollout(t *testing.T) {
+	r := held(t, 2)
+	r.must(rollout("one", named(0)))
+	r.finishes("one", 0, api.StateSucceeded, "")
+	r.must(rollout("all", everybody))
+	r.undoSelected("back", "one", named(0), 0)
+	require.Equal(t, api.RolloutRunning, r.rolloutState("all"))
+	require.Empty(t, r.waitCode("all", 1))
+	require.NotEmpty(t, r.waitCode("all", 0))
+}
+
+func TestRollbackOfOneMachineBlocksNoOther(t *testing.T) {
+	r := held(t, 2)
+	r.must(r.publishesSet("a", setWith("openssl 2")), setRollout("a", "a", named(0)))
+	r.rollsOutSet("b", setWith("openssl 2", "curl 2"))
+	r.installsSet("a", 0, api.StateSucceeded, changing(0))
+	r.undoSelected("back", "a", named(0), 0)
+	require.NotEmpty(t, r.waitCode("b", 0))
+	require.Empty(t, r.waitCode("b", 1))
+}

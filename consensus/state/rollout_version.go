@@ -58,13 +58,16 @@ func (x *index) abortedWith(a *assignment, scope *api.Selector) []*assignment {
 	})
 }
 
-// abortOthers aborts the other rollouts of a version. Call it before a itself is aborted.
-func (t *tx) abortOthers(a *assignment) {
+// abortOthers aborts the other rollouts of a version. If within is not nil, it aborts only those that can reach no machine
+// outside of it. Call it before a itself is aborted.
+func (t *tx) abortOthers(a *assignment, within *api.Selector) {
 	if !t.hasNewRules() || a.row.Stop.isAborted() {
 		return
 	}
 	for _, b := range t.machine.index.abortedWith(a, t.by.Scope) {
-		t.abortAssignment(b, false)
+		if within == nil || within.Contains(b.row.Selector) {
+			t.abortAssignment(b, false)
+		}
 	}
 }
 

@@ -47,10 +47,14 @@ func (op *operator) noteHalts() {
 	}
 }
 
-func (op *operator) abort(o *order) {
+// abort aborts an order, and those of its twins that select only machines within a selector.
+func (op *operator) abort(o *order, within api.Selector) {
 	if !o.abortedBy(time.Now()) {
 		s := o.stoppedAt(time.Now())
 		for _, twin := range op.twins(o) {
+			if !within.Contains(twin.to) {
+				continue
+			}
 			earlier := slices.Index(op.orders, twin) < slices.Index(op.orders, o)
 			if (earlier && !op.finished(twin)) || (!earlier && (s == nil || twin.at.Before(s.From))) {
 				twin.stop(aborted)

@@ -105,11 +105,13 @@ func (op *operator) typed(cmd *cobra.Command) {
 			o.perSite = undone.perSite
 		}
 		o.now = must(cmd.Flags().GetBool("now"))
+		within := api.Selector{All: true}
 		if o.selects = cmd.Flags().Changed("to"); o.selects {
 			o.to = must(api.ParseSelector(must(cmd.Flags().GetStringArray("to"))...))
+			within = o.to
 		}
 		if !op.leavesMachines(o) {
-			op.abort(undone)
+			op.abort(undone, within)
 		}
 	case "patches approve":
 		if op.fleet.PatchSet(args[0]) != nil {
@@ -131,7 +133,7 @@ func (op *operator) typed(cmd *cobra.Command) {
 		op.pause(args[0])
 	case "rollout abort":
 		if o := op.orderOf(args[0]); o.id == args[0] && !o.abortedBy(now) {
-			op.abort(o)
+			op.abort(o, api.Selector{All: true})
 		}
 	case "rollout resume":
 		op.resume(op.orderOf(args[0]))
