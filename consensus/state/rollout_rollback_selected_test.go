@@ -113,3 +113,20 @@ func TestRollbackOfOneMachineBlocksNoOther(t *testing.T) {
 	require.NotEmpty(t, r.waitCode("b", 0))
 	require.Empty(t, r.waitCode("b", 1))
 }
+
+func TestResumeOverrulesNoRollbackForAMachineThatHadBegun(t *testing.T) {
+	r := versions(t, 3)
+	r.must(artifact("app", "3.0.0", 3), version("r3", "3.0.0"))
+	id := "r3:" + agentName(0)
+	r.must(lease(agentName(0), id))
+	r.undoSelected("back", "r3", named(0, 1))
+	refusal := says("refusal", id, api.StateRunning)
+	refusal.CancelRefused = "the install has begun"
+	r.must(report(agentName(0), refusal))
+	require.Empty(t, r.CommandsToCancel(agentName(0), 0))
+	require.True(t, r.UndoneIn("r3").IsEmpty())
+
+	r.must(resumeOf("r3"), report(agentName(0), says("end", id, api.StateSucceeded)))
+	require.Equal(t, "2.0.0 by r2", r.desired(1, "2.0.0"))
+	require.NotEmpty(t, r.returns(0, "3.0.0"))
+}

@@ -83,13 +83,19 @@ func (x *index) undoneIn(r *activeRollout) *roaring.Bitmap {
 	return held
 }
 
-// UndoneIn returns the agents of a rollout that must not run their command, because the version was rolled back for
+// heldBackIn returns the agents of undoneIn whose command waits for an operator. A command that is to be cancelled does
+// not, also if its agent has refused that because it had begun.
+func (x *index) heldBackIn(r *activeRollout) *roaring.Bitmap {
+	return roaring.AndNot(x.undoneIn(r), r.cancels)
+}
+
+// UndoneIn returns the agents of a rollout whose command waits for an operator, because the version was rolled back for
 // them.
 func (m *Machine) UndoneIn(rolloutID string) *roaring.Bitmap {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	if r := m.index.byID[rolloutID]; r != nil {
-		return m.index.undoneIn(r)
+		return m.index.heldBackIn(r)
 	}
 	return roaring.New()
 }
@@ -100,11 +106,10 @@ func (t *tx) overruleRollback(a *assignment) bool {
 	x := t.machine.index
 	held := roaring.New()
 	for _, r := range x.activeRolloutsOf(a) {
-		for _, ordinal := range x.undoneIn(r).ToArray() {
-			// A command that the rollback has cancelled is not held back, although its agent has yet to confirm that.
-			if !t.hasNewRules() || !r.cancelRequested(ordinal) {
-				held.Add(ordinal)
-			}
+		if t.hasNewRules() {
+			held.Or(x.heldBackIn(r))
+		} else {
+			held.Or(x.undoneIn(r))
 		}
 	}
 	if held.IsEmpty() {
