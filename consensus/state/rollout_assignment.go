@@ -341,6 +341,7 @@ func (t *tx) updateAssignmentAfter(c *command, row *executionRow) {
 		changed = a.excluded.CheckedRemove(c.ordinal) || changed
 		// The agent is added again, because an abort may have removed it while its command was running.
 		changed = a.reached.CheckedAdd(c.ordinal) || changed
+		t.noteReinstall(c)
 	case row.State == api.StateCancelled && row.Unselected: // if the agent matches the selector again later, it is treated like a new machine
 		changed = a.reached.CheckedRemove(c.ordinal)
 	case row.State == api.StateCancelled:

@@ -127,6 +127,7 @@ func (t *tx) applyLateReport(c *command, r *api.Report, known *KnownParts) *api.
 		t.noteRecovery(c, &as)
 		t.markInstalled(&c.rollout, roaring.BitmapOf(c.ordinal))
 		t.markCaughtUp(&c.rollout, c.ordinal)
+		t.noteReinstall(c)
 	}
 	return nil
 }

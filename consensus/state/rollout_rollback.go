@@ -283,6 +283,7 @@ func (t *tx) rememberUndone(r *rolloutRow, version string, agents *roaring.Bitma
 	for _, a := range t.machine.index.assignments {
 		if a.row.Artifact == r.Artifact && a.row.Version == version && a.isOlderThan(rollback) {
 			a.undone = roaring.Or(a.undone, agents)
+			a.kept = roaring.AndNot(a.kept, agents)
 			t.recordRollbackIndex(a, rollback)
 		}
 	}

@@ -156,3 +156,26 @@ func (t *tx) unassignSameVersion(undone *assignment, r *rolloutRow, ordinal uint
 		t.recordRollbackIndex(a, r)
 	}
 }
+
+// noteReinstall keeps earlier rollbacks from taking a version off a machine again, after a command has installed it
+// there with an operator's consent: by a retry that is younger than the rollbacks, or by a rollout that they do not cover.
+func (t *tx) noteReinstall(c *command) {
+	x := t.machine.index
+	a := x.installAssignmentOf(&c.rollout)
+	if a == nil || !t.hasNewRules() {
+		return
+	}
+	agent := &x.rows[c.ordinal].Agent
+	if a.isRolledBackFor(c.ordinal, agent) {
+		if c.rollout.RetryOf == "" || c.rollout.Index < a.row.UndoneAt {
+			return
+		}
+		a.kept.Add(c.ordinal)
+		t.putAssignment(a)
+	}
+	for _, b := range x.assignments {
+		if b.sameVersion(a) && b.isRolledBackFor(c.ordinal, agent) && b.excluded.CheckedAdd(c.ordinal) {
+			t.putAssignment(b)
+		}
+	}
+}

@@ -85,3 +85,22 @@ func TestLabelBringsNoRolledBackVersionBack(t *testing.T) {
 		})
 	}
 }
+
+func TestLabelRevivesNoRollbackOfAVersionThatWasInstalledAgain(t *testing.T) {
+	canary := api.Selector{Labels: map[string]string{"ring": "canary"}}
+	r := held(t, 1)
+	r.must(LabelAgent{AgentID: agentName(0), Set: canary.Labels}, version("r1", "1.0.0"))
+	r.finishes("r1", 0, api.StateSucceeded, "")
+	installs := func(id string) {
+		e := version(id, "2.0.0")
+		e.Selector = canary
+		r.must(e)
+		r.finishes(id, 0, api.StateSucceeded, "")
+	}
+	installs("first")
+	r.undo("back", "first", canary, agentName(0))
+	r.finishes("back", 0, api.StateSucceeded, "")
+	installs("again")
+	r.must(LabelAgent{AgentID: agentName(0), Set: map[string]string{"ring": "none"}})
+	require.Empty(t, r.returns(0, "2.0.0"))
+}

@@ -80,6 +80,12 @@ func TestRetryPassesNoRollbackUnasked(t *testing.T) {
 	of, _ := r.Rollout("r3")
 	r.refuses(api.CodeConflict, NewCommandRetry(api.RetryRequest{ID: "again"}, of, "r3:"+agentName(0)))
 	r.must(NewCommandRetry(api.RetryRequest{ID: "again", Anyway: true}, of, "r3:"+agentName(0)))
+	r.finishes("again", 0, api.StateSucceeded, "")
+	require.Empty(t, r.returns(0, "3.0.0"), "no catch-up undoes the retry")
+
+	r.undoSelected("second", "r3", named(0), 0)
+	r.finishes("second", 0, api.StateSucceeded, "")
+	require.Equal(t, "2.0.0 by r2", r.desired(0, "2.0.0"))
 }
 
 func TestStopsAreForOneRolloutAtTheFloor(t *testing.T) {
