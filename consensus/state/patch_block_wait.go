@@ -71,15 +71,19 @@ func (b *block) holdsBack(d delivery) bool {
 	return d.decided != b.Decided && !d.overridesBlock(b)
 }
 
-func (b *block) appliesToAgent(agent *api.Agent) bool {
+// blockApplies reports whether a block is for an agent. The block of a rollback is for the machines that have rolled the
+// set back, whatever their labels become.
+func (x *index) blockApplies(b *block, ordinal uint32) bool {
+	agent := &x.rows[ordinal].Agent
+	undone := func(a *assignment) bool { return a.row.Index == b.Decided && a.undone.Contains(ordinal) }
 	released := slices.ContainsFunc(b.Released, func(s api.Selector) bool { return s.Matches(agent) })
-	return !released && (b.Scope == nil || b.Scope.Matches(agent))
+	return !released && (b.Scope == nil || b.Scope.Matches(agent) || (b.Cause == api.BlockRolledBack && slices.ContainsFunc(x.assignments, undone)))
 }
 
 // firstBlockFor returns the oldest block that keeps a patch set from being installed on an agent, or nil.
 func (x *index) firstBlockFor(d delivery, ordinal uint32) *block {
 	for _, b := range x.blocks {
-		if b.holdsBack(d) && b.appliesToAgent(&x.rows[ordinal].Agent) {
+		if b.holdsBack(d) && x.blockApplies(b, ordinal) {
 			return b
 		}
 	}

@@ -130,3 +130,17 @@ func TestResumeOverrulesNoRollbackForAMachineThatHadBegun(t *testing.T) {
 	require.Equal(t, "2.0.0 by r2", r.desired(1, "2.0.0"))
 	require.NotEmpty(t, r.returns(0, "3.0.0"))
 }
+
+func TestLabelLiftsNoBlockOfARollback(t *testing.T) {
+	canary := api.Selector{Labels: map[string]string{"ring": "canary"}}
+	r := held(t, 2)
+	r.must(LabelAgent{AgentID: agentName(0), Set: canary.Labels})
+	r.rollsOutSet("a", setWith("openssl 2"))
+	r.rollsOutSet("b", setWith("openssl 2", "curl 2"))
+	r.installsSet("a", 0, api.StateSucceeded, changing(0))
+	r.undoSelected("back", "a", canary, 0)
+	r.finishes("back", 0, api.StateSucceeded, "")
+	r.must(LabelAgent{AgentID: agentName(0), Set: map[string]string{"ring": "none"}})
+	require.NotEmpty(t, r.waitCode("b", 0))
+	require.Empty(t, r.waitCode("b", 1))
+}
