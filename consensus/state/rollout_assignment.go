@@ -52,6 +52,8 @@ type assignmentRow struct {
 	Late  lateTally `cbor:"20,keyasint,omitzero"`
 	// UndoPlan is the plan of the latest rollback. Machines that roll back later use it too.
 	UndoPlan *api.Plan `cbor:"21,keyasint,omitempty"`
+	// PartPlans has the plans of rollbacks for only some of the machines, the latest first. They take precedence.
+	PartPlans []partPlan `cbor:"37,keyasint,omitempty"`
 	// Done is a bitmap of the agents on which a finished rollout has installed the version.
 	Done []byte `cbor:"22,keyasint,omitempty"`
 	// UndoneAt is the log index of the latest rollback of the version. RedoneAt is the log index of the latest resume

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"cmp"
 	"strconv"
 
 	"github.com/RoaringBitmap/roaring/v2"
@@ -55,8 +54,15 @@ func (e FollowUp) addAgentToFollowUp(t *tx) *api.Error {
 		return api.Errorf(api.CodeConflict, "agent %s already has a command for %s", e.AgentID, e.Artifact)
 	}
 	r := x.byID[a.row.FollowUp]
+	plan := &a.row.Plan
+	if kind == api.KindRollback {
+		plan = a.undoPlanFor(&x.rows[ordinal].Agent)
+		if r != nil && t.hasNewRules() && !equalEncoded(&r.row.Plan, plan) {
+			r = nil
+		}
+	}
 	if r == nil || r.row.assignsVersion() != (kind == api.KindInstall) || r.state != api.RolloutRunning || !r.row.closedAt().IsZero() || t.isMemberOf(r, ordinal) {
-		r = t.createFollowUp(a, kind)
+		r = t.createFollowUp(a, kind, plan)
 	}
 	if kind == api.KindInstall && a.reached.CheckedAdd(ordinal) {
 		t.putAssignment(a)
@@ -97,7 +103,7 @@ func (x *index) conflictingRollout(ordinal uint32, a *assignment) *activeRollout
 	return nil
 }
 
-func (t *tx) createFollowUp(a *assignment, kind api.Kind) *activeRollout {
+func (t *tx) createFollowUp(a *assignment, kind api.Kind, plan *api.Plan) *activeRollout {
 	id := ""
 	for id == "" || t.get(idKey(keyRollout, id), &rolloutRow{}) {
 		a.row.FollowUps++
@@ -109,13 +115,12 @@ func (t *tx) createFollowUp(a *assignment, kind api.Kind) *activeRollout {
 	row := rolloutRow{
 		ID: id, Kind: kind, Artifact: a.row.Artifact, Version: a.row.Version, Selector: a.row.Selector,
 		CorrelationID: a.row.CorrelationID, CreatedBy: a.row.CreatedBy, CreatedAt: t.now, Index: t.index,
-		Plan: a.row.Plan, FollowUpOf: a.row.Rollout, Stops: true, Renews: kind == api.KindInstall,
+		Plan: *plan, FollowUpOf: a.row.Rollout, Stops: true, Renews: kind == api.KindInstall,
 	}
 	if kind == api.KindRollback {
 		row.Version = ""
 		row.Undoes = a.row.Version
 		row.PerAgent = true
-		row.Plan = *cmp.Or(a.row.UndoPlan, &row.Plan)
 	}
 	if kind == api.KindInstall {
 		// This rollout needs no failure limit of its own, because the assignment counts the failures of all its

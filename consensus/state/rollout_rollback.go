@@ -337,7 +337,7 @@ func (t *tx) unassign(a *assignment, r *rolloutRow) {
 	t.putAssignment(a)
 	t.recordRollbackIndex(a, r)
 	if r.RetryOf == "" {
-		a.row.UndoPlan = undoPlan(r)
+		t.noteUndoPlan(a, r)
 	}
 	if slices.ContainsFunc(a.row.Without, func(s api.Selector) bool { return sameSelector(s, r.Selector) }) {
 		return
@@ -358,10 +358,12 @@ func (t *tx) unassign(a *assignment, r *rolloutRow) {
 }
 
 // undoPlan returns the plan for machines that roll back later than rollback r, for example because they were offline.
-// Unlike the plan for late installs, this plan stays urgent if r is urgent.
+// Unlike the plan for late installs, this plan stays urgent if r is urgent. But the machines keep their windows, because
+// they may turn up months later.
 func undoPlan(r *rolloutRow) *api.Plan {
 	plan := planForLateAgents(r.Plan)
 	plan.Urgent = r.Plan.Urgent
+	plan.AtOnce = false
 	return &plan
 }
 

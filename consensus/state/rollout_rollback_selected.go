@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/RoaringBitmap/roaring/v2"
 
@@ -64,6 +65,32 @@ func (t *tx) endForSelected(back *rolloutRow) {
 		}
 		t.unassign(a, back)
 	}
+}
+
+// partPlan is the plan for the late machines of a rollback that selects only a part of an assignment.
+type partPlan struct {
+	Selector api.Selector `cbor:"1,keyasint"`
+	Plan     *api.Plan    `cbor:"2,keyasint"`
+}
+
+// noteUndoPlan records the plan of a rollback for its late machines, and leaves the plans of other machines alone.
+func (t *tx) noteUndoPlan(a *assignment, back *rolloutRow) {
+	a.row.PartPlans = slices.DeleteFunc(slices.Clone(a.row.PartPlans), func(p partPlan) bool { return back.Selector.Contains(p.Selector) })
+	if !t.hasNewRules() || back.Selector.Contains(a.row.Selector) {
+		a.row.UndoPlan = undoPlan(back)
+		return
+	}
+	a.row.PartPlans = slices.Insert(a.row.PartPlans, 0, partPlan{back.Selector, undoPlan(back)})
+}
+
+// undoPlanFor returns the plan by which an agent rolls back that has turned up late with the version.
+func (a *assignment) undoPlanFor(agent *api.Agent) *api.Plan {
+	for _, p := range a.row.PartPlans {
+		if p.Selector.Matches(agent) {
+			return p.Plan
+		}
+	}
+	return cmp.Or(a.row.UndoPlan, &a.row.Plan)
 }
 
 // deriveAbortForRollback derives the abort that precedes the rollback of a whole rollout.

@@ -144,3 +144,22 @@ func TestLabelLiftsNoBlockOfARollback(t *testing.T) {
 	require.NotEmpty(t, r.waitCode("b", 0))
 	require.Empty(t, r.waitCode("b", 1))
 }
+
+func TestLateMachinesKeepThePlanOfTheirOwnRollback(t *testing.T) {
+	r := versions(t, 3)
+	of, _ := r.Rollout("r2")
+	for i, plan := range []api.Plan{{PerSite: 1}, {AtOnce: true, NoTurns: true}} {
+		e, err := NewRollback(api.RollbackRequest{ID: "back-" + agentName(i), Selector: new(named(i)), Plan: plan}, of, nil)
+		require.NoError(t, err)
+		e.Members = bitmapOf()
+		r.must(e)
+	}
+	r = fromSnapshot(t, r)
+	for i, perSite := range []int{1, 0} {
+		r.must(FollowUp{AgentID: agentName(i), Artifact: "app", Undoes: "2.0.0"})
+		id, _, _ := api.SplitCommandID(r.Pending(agentName(i), nil, 0)[0].ID)
+		late, _ := r.Rollout(id)
+		require.Equal(t, perSite, late.Plan.PerSite)
+		require.False(t, late.Plan.AtOnce)
+	}
+}
