@@ -159,7 +159,9 @@ func (e CreateRollout) checkRetryPassesNoStop(t *tx, members *roaring.Bitmap) *a
 		id = e.RetryOf
 	}
 	t.get(idKey(keyRollout, id), &of)
-	why := t.machine.index.whyStopped(&of, members)
+	var p progressRow
+	t.get(idKey(keyProgress, id), &p)
+	why := t.machine.index.whyStopped(&of, &p, members)
 	if why == "" {
 		return nil
 	}
@@ -168,11 +170,18 @@ func (e CreateRollout) checkRetryPassesNoStop(t *tx, members *roaring.Bitmap) *a
 }
 
 // whyStopped says what keeps the version of a rollout from one of some agents, or returns "".
-func (x *index) whyStopped(of *rolloutRow, agents *roaring.Bitmap) string {
+func (x *index) whyStopped(of *rolloutRow, p *progressRow, agents *roaring.Bitmap) string {
 	a := x.installAssignmentOf(of)
 	if a == nil {
-		if r := x.byID[of.ID]; r != nil {
+		switch r := x.byID[of.ID]; {
+		case r != nil && r.stopMessage() != "":
 			return r.stopMessage()
+		case !of.CancelledAt.IsZero():
+			return "rollout " + of.ID + " was aborted"
+		case p.Halt != nil:
+			return withReason("rollout "+of.ID+" has halted", p.Halt.text())
+		case of.ExpiredStopped:
+			return "rollout " + of.ID + " was stopped when it expired"
 		}
 		return ""
 	}

@@ -96,3 +96,20 @@ func TestStopsAreForOneRolloutAtTheFloor(t *testing.T) {
 	r.must(NewRetry(api.RetryRequest{ID: "again"}, of, bitmapOf(0)), CancelRollout{"wide"})
 	require.Equal(t, api.RolloutRunning, r.rolloutState("other"))
 }
+
+func TestRetryOfARebootPassesNoStopUnasked(t *testing.T) {
+	for name, end := range map[string]func(*rig){
+		"aborted":               func(r *rig) { r.must(CancelRollout{"boot"}) },
+		"finished after a halt": func(r *rig) { r.must(CancelCommand{"boot:" + agentName(1)}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := held(t, 2)
+			r.must(CreateRollout{ID: "boot", Kind: api.KindReboot, Selector: everybody, Plan: &api.Plan{MaxFailurePercent: 1}})
+			r.finishes("boot", 0, api.StateFailed, api.ErrorHealth)
+			end(r)
+			of, _ := r.Rollout("boot")
+			r.refuses(api.CodeConflict, NewRetry(api.RetryRequest{ID: "again"}, of, bitmapOf(0)))
+			r.must(NewRetry(api.RetryRequest{ID: "again", Anyway: true}, of, bitmapOf(0)))
+		})
+	}
+}
