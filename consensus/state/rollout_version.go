@@ -38,12 +38,23 @@ func (t *tx) pauseOthersAfterHalt(a *assignment) {
 	}
 }
 
-// resumeOthers resumes the rollouts that the halt of an assignment has paused.
+// resumeOthers resumes the rollouts that the halt of an assignment has paused. Those that another halt would pause stay
+// paused until that one is resumed too.
 func (t *tx) resumeOthers(a *assignment) {
-	for _, b := range t.machine.index.othersOfVersion(a, t.by.Scope) {
-		if stop := b.row.Stop; stop != nil && stop.Halt.isOfOther() && stop.Halt.By == a.row.Rollout {
-			t.resumeAssignment(b)
+	x := t.machine.index
+	for _, b := range x.othersOfVersion(a, t.by.Scope) {
+		stop := b.row.Stop
+		if stop == nil || !stop.Halt.isOfOther() || stop.Halt.By != a.row.Rollout {
+			continue
 		}
+		i := slices.IndexFunc(x.assignments, func(c *assignment) bool {
+			return c.row.Stop.isHaltForFailures() && slices.Contains(x.othersOfVersion(c, nil), b)
+		})
+		if i < 0 {
+			t.resumeAssignment(b)
+			continue
+		}
+		t.setAssignmentStop(b, &stopRow{State: stop.State, Index: stop.Index, Halt: &haltRow{Cause: haltOfOther, By: x.assignments[i].row.Rollout}})
 	}
 }
 

@@ -113,3 +113,16 @@ func TestRetryOfARebootPassesNoStopUnasked(t *testing.T) {
 		})
 	}
 }
+
+func TestOthersStayPausedUntilEveryHaltIsResumed(t *testing.T) {
+	r := held(t, 3)
+	r.must(rollout("other", named(2)))
+	for i, id := range []string{"first", "second"} {
+		r.must(planned(rollout(id, named(i)), api.Plan{MaxFailurePercent: 1}))
+		r.finishes(id, i, api.StateRolledBack, api.ErrorHealth)
+	}
+	r.must(resumeOf("first"))
+	require.Equal(t, api.RolloutPaused, r.rolloutState("other"))
+	r.must(resumeOf("second"))
+	require.Equal(t, api.RolloutRunning, r.rolloutState("other"))
+}

@@ -83,9 +83,17 @@ func (op *operator) pause(name string) {
 
 func (op *operator) resume(o *order) {
 	o.resume()
-	for _, twin := range op.twins(o) {
+	twins := op.twins(o)
+	next := slices.IndexFunc(twins, func(twin *order) bool {
+		return op.rollout(twin).Cause == api.RolloutByFailures && twin.stoppedAt(time.Now()) != nil
+	})
+	for _, twin := range twins {
 		for i := range twin.stops {
-			if s := &twin.stops[i]; s.with == o && s.To.IsZero() {
+			switch s := &twin.stops[i]; {
+			case s.with != o || !s.To.IsZero():
+			case next >= 0:
+				s.with = twins[next]
+			default:
 				s.To = time.Now()
 			}
 		}
