@@ -101,20 +101,22 @@ func (m *Machine) OthersOfVersion(rolloutID string, scope *api.Selector) (ids []
 }
 
 // rolloutsUnderWay returns the IDs of the rollouts that a pause of an artifact is for, the newest version first. These are
-// the rollouts of its newest version, and of each version that has an unfinished rollout. Older versions stay assigned, so
-// that new machines get one. Rollbacks go on.
+// the rollouts of its newest version that is not aborted or rolled back, and of each version that has an unfinished rollout,
+// catch-up or retry. Older versions stay assigned, so that new machines get one. Rollbacks go on.
 func (x *index) rolloutsUnderWay(artifact string, scope *api.Selector) (ids []string) {
 	own := slices.DeleteFunc(slices.Clone(x.assignments), func(a *assignment) bool {
-		return a.row.Artifact != artifact || !x.belongsToScope(a.row.Selector, scope)
+		return a.row.Artifact != artifact || a.row.Stop.isAborted() || !x.belongsToScope(a.row.Selector, scope)
 	})
 	versions := map[string]bool{}
+	newest := slices.IndexFunc(own, func(a *assignment) bool { return !a.isFullyRolledBack() })
 	for i, a := range own {
-		if i == 0 || !x.hasFinished(a) {
+		catchesUp := slices.ContainsFunc(x.activeRolloutsOf(a), func(r *activeRollout) bool { return !r.hasNoWorkingAgents() })
+		if i == newest || catchesUp || !x.hasFinished(a) {
 			versions[a.row.Version] = true
 		}
 	}
 	for _, a := range own {
-		if versions[a.row.Version] && !a.row.Stop.isAborted() {
+		if versions[a.row.Version] {
 			ids = append(ids, a.row.Rollout)
 		}
 	}

@@ -126,3 +126,14 @@ func TestOthersStayPausedUntilEveryHaltIsResumed(t *testing.T) {
 	r.must(resumeOf("second"))
 	require.Equal(t, api.RolloutRunning, r.rolloutState("other"))
 }
+
+func TestPauseByNameFindsWhatMachinesGet(t *testing.T) {
+	r := versions(t, 1)
+	r.must(artifact("app", "3.0.0", 3), version("r3", "3.0.0"), CancelRollout{"r3"})
+	require.Equal(t, []string{"r2"}, r.RolloutsUnderWay("app", nil), "the newest version was aborted")
+
+	canary := version("canary", "3.0.0")
+	canary.Selector = named(0)
+	r.must(canary, enrol(agentName(1), "eu", "t1", nil), FollowUp{AgentID: agentName(1), Artifact: "app"})
+	require.Equal(t, []string{"canary", "r2"}, r.RolloutsUnderWay("app", nil), "an older version has a catch-up")
+}

@@ -70,7 +70,9 @@ func (op *operator) pause(name string) {
 		o.stop("paused")
 		return
 	}
-	installs := slices.DeleteFunc(slices.Clone(op.orders), func(o *order) bool { return o.undoes != nil || o.release.Artifact != name })
+	installs := slices.DeleteFunc(slices.Clone(op.orders), func(o *order) bool {
+		return o.undoes != nil || o.release.Artifact != name || o.abortedBy(time.Now())
+	})
 	for _, o := range installs {
 		underWay := o.release == installs[len(installs)-1].release || slices.ContainsFunc(installs, func(other *order) bool {
 			return other.release == o.release && !op.finished(other)

@@ -250,6 +250,9 @@ func (ro *Rollouts) changeRollout(r *http.Request, action api.RolloutAction) (an
 		if ids := ro.replica.State().RolloutsUnderWay(id, scope); len(ids) > 0 {
 			return ro.pauseArtifact(r.Context(), id, req.Reason, ids)
 		}
+		if scope == nil && len(ro.replica.State().AssignedVersions(id)) > 0 {
+			return nil, api.Errorf(api.CodeConflict, "no rollout of %s is under way", id).WithHint("redflag rollout list shows how its rollouts have ended")
+		}
 	}
 	ofBlock, blocks := ro.replica.State().BlockingRollout(id)
 	releases := blocks && ro.replica.State().IsControllable(id, scope)
@@ -287,7 +290,7 @@ func (ro *Rollouts) pauseArtifact(ctx context.Context, artifact, reason string, 
 		}
 	}
 	first, err := v.Rollout(ids[0])
-	if api.CodeOf(err) == api.CodeNotFound { // a version stays assigned after its rollout has left the history
+	if api.CodeOf(err) == api.CodeNotFound { // the pause has succeeded nevertheless
 		return api.Rollout{ID: ids[0], Kind: api.KindInstall, Artifact: artifact, State: api.RolloutPaused, Reason: reason}, nil
 	}
 	return first, err
