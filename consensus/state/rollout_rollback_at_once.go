@@ -16,8 +16,7 @@ func (x *index) goesBackAtOnce(r *rolloutRow, ordinal uint32) bool {
 		return false
 	}
 	d, down := x.down.rows[r.Artifact][ordinal]
-	broken := down && (d.Unhealthy || !d.Lost) // a machine that was only silent may be well
-	return r.Plan.AtOnce || broken || slices.ContainsFunc(x.assignments, func(a *assignment) bool {
+	return r.Plan.AtOnce || (down && d.isCertain()) || slices.ContainsFunc(x.assignments, func(a *assignment) bool {
 		return a.row.Artifact == r.Artifact && a.row.Version == r.Undoes && a.failed.Contains(ordinal)
 	})
 }
@@ -25,13 +24,26 @@ func (x *index) goesBackAtOnce(r *rolloutRow, ordinal uint32) bool {
 // goingBackAtOnce returns those of some agents for which goesBackAtOnce holds.
 func (x *index) goingBackAtOnce(r *rolloutRow, agents *roaring.Bitmap) *roaring.Bitmap {
 	out := roaring.New()
-	if r.Kind == api.KindRollback {
-		for _, ordinal := range agents.ToArray() {
-			setMembership(out, ordinal, x.goesBackAtOnce(r, ordinal))
+	if r.Kind != api.KindRollback || len(r.Plan.Windows) > 0 {
+		return out
+	}
+	if r.Plan.AtOnce {
+		return agents.Clone()
+	}
+	for ordinal, d := range x.down.rows[r.Artifact] {
+		setMembership(out, ordinal, d.isCertain())
+	}
+	for _, a := range x.assignments {
+		if a.row.Artifact == r.Artifact && a.row.Version == r.Undoes {
+			out.Or(a.failed)
 		}
 	}
+	out.And(agents)
 	return out
 }
+
+// isCertain reports whether the machine is known to be broken. A machine that was only silent may be well.
+func (d brokenRow) isCertain() bool { return d.Unhealthy || !d.Lost }
 
 // GoingBackAtOnce returns the members of a new rollout that would begin it outside of their maintenance windows, because
 // it is a rollback.

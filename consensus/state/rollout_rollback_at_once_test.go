@@ -33,6 +33,7 @@ func TestWhoGoesBackAtOnce(t *testing.T) {
 				}
 			}
 			require.Equal(t, c.want, told)
+			require.ElementsMatch(t, c.want, r.Machine.index.goingBackAtOnce(&r.Machine.index.byID["back"].row, r.EnrolledAgents()).ToArray())
 		})
 	}
 }
