@@ -51,6 +51,7 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 	if step == api.PhaseRebooting {
 		e.recordServicesNotEnabled(ctx, t)
 	}
+	t.BeganEarly = step != api.PhaseRebooting && e.beginsAtOnce(t) && !e.windowOpen(t) // saved to the journal with the step
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if ctx.Err() != nil {
@@ -77,6 +78,9 @@ func (e *Executor) freeLocks(t *task) {
 }
 
 const errNoReboot = install.StayUpError("its agent runs without --allow-reboot")
+
+// errWindowClosed keeps a rollback that has begun outside of its window, and has failed, from rebooting to undo itself.
+const errWindowClosed = install.StayUpError("its maintenance window is closed")
 
 // reasonToSkipReboot returns why a task must not reboot the machine, or nil. Reboot commands and patch sets need the owner's
 // permission. A patch set also gives up a waiting reboot if a rollback or an urgent set arrives, or if its rollout ends.

@@ -155,6 +155,9 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 			}
 		},
 		BeforeRestart: func(ctx context.Context, undo bool) error {
+			if undo && t.BeganEarly && !e.windowOpen(t) {
+				return errWindowClosed
+			}
 			if undo {
 				e.reportStepToNodes(ctx, t, api.Change{Phase: api.PhaseRebooting})
 				return nil

@@ -39,3 +39,22 @@ func TestRollbackAtOnceKeepsTheWindowForItsReboot(t *testing.T) {
 	require.Equal(t, "ended: succeeded", m.agent())
 	require.Contains(t, m.read("did"), "restarted")
 }
+
+func TestFailedRollbackAtOnceDoesNotRebootOutsideTheWindow(t *testing.T) {
+	t.Parallel()
+	m := newTill(t, api.InstallModule)
+	next := func(cmd api.Command) string {
+		require.NoError(t, os.RemoveAll(m.Path("journal.db")))
+		m.send(cmd)
+		return m.agent()
+	}
+	require.Equal(t, "ended: succeeded", next(api.Command{Kind: api.KindInstall, Artifact: "app", Version: "2.0"}))
+
+	fails := "NeedsArtifactReboot) echo Automatic;; ArtifactVerifyReboot) exit 1;;\n"
+	m.Module(t, "files", strings.Replace(installtest.FilesModule, "case \"$STATE\" in\n", "case \"$STATE\" in\n"+fails, 1))
+	m.write("closed", closedWindow())
+	require.Equal(t, closedByWindow, next(api.Command{Kind: api.KindRollback, Artifact: "app", Undoes: "2.0", Terms: &api.Terms{AtOnce: true}}))
+	m.write("boot_id", "two") // somebody else has rebooted the machine
+	require.Contains(t, m.agent(), "ended: failed")
+	require.Empty(t, m.read("did"))
+}

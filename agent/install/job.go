@@ -164,8 +164,8 @@ type Job struct {
 	// Stop, if not nil, is closed when the agent stops. The job then pauses until the next start, even if the
 	// context of Run has already ended for another reason.
 	Stop <-chan struct{}
-	// BeforeRestart, if not nil, is called right before a reboot or a module's restart. undo is true in a rollback,
-	// which ignores the result. Otherwise a StayUpError skips the reboot, and any other error ends Run, so that the
+	// BeforeRestart, if not nil, is called right before a reboot or a module's restart. undo is true in a rollback.
+	// A StayUpError skips the reboot. A rollback ignores other errors. Otherwise they end Run, so that the
 	// next Run continues at this point.
 	BeforeRestart func(ctx context.Context, undo bool) error
 	// RestartsOutdated, if not nil, is called before the services in Outdated are restarted.

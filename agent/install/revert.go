@@ -270,7 +270,8 @@ func (j *Job) notRebootedError() error {
 func (j *Job) beforeRestart(ctx context.Context) error {
 	if j.BeforeRestart != nil {
 		undo := j.Stage == StageRevertRebooting
-		if err := j.BeforeRestart(ctx, undo); err != nil && !undo {
+		err := j.BeforeRestart(ctx, undo)
+		if _, staysUp := errors.AsType[StayUpError](err); staysUp || (err != nil && !undo) {
 			return err
 		}
 	}

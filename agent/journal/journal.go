@@ -56,6 +56,8 @@ type Entry struct {
 	Prefetched bool     `json:"prefetched,omitempty"`
 	// OnlyHooks is set for a rollback that has found the one before it done, except for its hooks.
 	OnlyHooks bool `json:"only_hooks,omitempty"`
+	// BeganEarly is set for a rollback that has begun outside of its window, until it is allowed to reboot.
+	BeganEarly bool `json:"began_early,omitempty"`
 	// Pinned has the sizes of the packages and lists that the mirror keeps for the command, by SHA-256.
 	Pinned map[string]int64 `json:"pinned,omitempty"`
 	// Skipped is install.Job.Skipped of that fetch.
