@@ -55,7 +55,9 @@ func patchesMachines(r *reader) {
 	you.run("redflag patches prefetch 2026-12 --to all --window '" + closedDay() + " 20:00-22:00'")
 	p = r.open("bad-update.md").with("r-01M2", canaries).skipTo("r-01M2")
 	rollback := p.through("rollout rollback", you)
+	p.rest(you)
 	you.awaitRollout(rollback)
+	you.run("redflag settings unset --agent kiosk-17 maintenance.windows")
 	require.Equal(r.t, "5.6.1-1", version("xz-utils"))
 
 	you.run("export REDFLAG_TOKEN=$(redflag token create --kind node)")

@@ -61,3 +61,16 @@ func TestOldAgentsWaitForTheirUpdateUnderOneEvent(t *testing.T) {
 		require.Empty(t, s.openEvents())
 	})
 }
+
+func TestRollbackNamesAgentsThatCannotGoBackAtOnce(t *testing.T) {
+	tier.CI(t, "simulates a fleet for an hour")
+	simtest.RunFleet(t, func(f *simtest.Fleet) {
+		s := newStory(f)
+		s.playAll("machines shop-1 shop-2", "publish app 1", "redflag rollout create app@1 --to all --rollout-id v1", "wait 20m",
+			"publish app 2", "redflag rollout create app@2 --to all --rollout-id v2", "wait 20m",
+			`redflag settings set "maintenance.windows=sat 02:00-05:00"`, "wait 20m", "off shop-1")
+		has := []api.Installed{{Name: "app", Version: "2", Previous: "1", SHA256: "ab"}}
+		s.Machine("shop-1").Poll(api.PollRequest{Protocol: protocol.AtOnce - 1, Activity: api.ActivityIdle, Installed: has})
+		require.Contains(t, must(s.play("redflag rollout rollback v2 --rollout-id back --now")), "too old to go back at once on 1 machine (shop-1)")
+	})
+}

@@ -7,6 +7,7 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/wire/protocol"
 	"redflag/internal/wire/waits"
 	"redflag/node/presence"
 )
@@ -53,7 +54,7 @@ type calendars struct {
 }
 
 // calendarsOf returns the calendars of some members of a rollout. Those in alone have their commands, and may begin them
-// with settings that are out of date. Those in atOnce roll back outside of their windows.
+// with settings that are out of date. Those in atOnce roll back outside of their windows, if their agents can.
 func calendarsOf(st *state.Machine, kind api.Kind, plan *api.Plan, members, alone, atOnce *roaring.Bitmap, seen func(uint32) presence.Sighting) calendars {
 	type key struct {
 		zone, windows string
@@ -71,7 +72,7 @@ func calendarsOf(st *state.Machine, kind api.Kind, plan *api.Plan, members, alon
 		group.Agents.Iterate(func(ordinal uint32) bool {
 			s := seen(ordinal)
 			k := key{s.Zone, s.Windows, s.Uninformed && alone.Contains(ordinal), waits.TooOld(kind, s.Protocol).Code != "", waits.LiftEnd(plan, s.Protocol)}
-			if atOnce.Contains(ordinal) {
+			if atOnce.Contains(ordinal) && protocol.RollsBackAtOnce(s.Protocol) {
 				k.liftEnd = waits.LiftEnd(&lifted, s.Protocol)
 			}
 			if same[k] == nil {

@@ -133,7 +133,7 @@ func (f *forecast) reasonOf(m member) api.Wait {
 		return verdict
 	case m.told && !waits.IsCalendar(told.Code) && !waits.IsVerdict(told.Code):
 		return told
-	case told.Code == waits.Window && f.Sent.Contains(m.ordinal) && f.AtOnce.Contains(m.ordinal): // an earlier agent keeps its window
+	case told.Code == waits.Window && f.Sent.Contains(m.ordinal) && f.AtOnce.Contains(m.ordinal): // it has got its command before it broke
 		return told
 	}
 	if c := f.calendars.of[m.ordinal]; c != nil {

@@ -134,20 +134,31 @@ func (ro *Rollouts) rollbackWaits(ctx context.Context, e *state.CreateRollout, m
 		return nil
 	}
 	now := time.Now()
-	closed := roaring.New()
-	for _, c := range calendarsOfNew(ro.replica.State(), e, members, ro.survey(ctx).sighting).all {
+	closed, earlier, seen := roaring.New(), roaring.New(), ro.survey(ctx).sighting
+	for _, c := range calendarsOfNew(ro.replica.State(), e, members, seen).all {
 		if c.Closed(now).Code == waits.Window {
 			closed.Or(c.agents)
 		}
 	}
-	if closed.IsEmpty() {
-		return nil
+	for _, ordinal := range closed.ToArray() {
+		if !protocol.RollsBackAtOnce(seen(ordinal).Protocol) {
+			earlier.Add(ordinal)
+		}
+	}
+	var warnings []string
+	if !earlier.IsEmpty() {
+		open := fmt.Sprintf(`redflag settings set "%s=daily 00:00-24:00" --agent %s --for 1h`, api.SettingWindows, ro.names(earlier)[0])
+		warnings = append(warnings, "the agent is too old to go back at once on "+ro.machines(earlier)+
+			", so the rollback waits for the maintenance window there; to open a machine's window for an hour: "+open)
+	}
+	if closed.AndNot(earlier); closed.IsEmpty() {
+		return warnings
 	}
 	warning := "the rollback waits for the maintenance window of " + ro.machines(closed)
 	if e.RollbackOf != "" && !e.Plan.AtOnce {
 		warning += "; to go back at once, repeat the command with --now"
 	}
-	return []string{warning}
+	return append(warnings, warning)
 }
 
 func (ro *Rollouts) tooLate(e *state.CreateRollout, s *schedule, waves int, now time.Time) string {

@@ -7,7 +7,7 @@ package protocol
 import "redflag/api"
 
 // Current is the number of this version. It rises when agents learn something that a node must know of.
-const Current = 5
+const Current = 6
 
 // LowestNode is the lowest number of a node from which an agent takes commands.
 const LowestNode = 5
@@ -22,6 +22,13 @@ const (
 	// follow Current: a command that needs more gets a case in Lowest.
 	AllCommands = 5
 )
+
+// AtOnce is the number from which an agent follows api.Terms.AtOnce. Earlier ones roll back in their windows.
+const AtOnce = 6
+
+// RollsBackAtOnce reports whether an agent with a number can begin a rollback outside of its windows. The number 0 is
+// taken to be current.
+func RollsBackAtOnce(number int) bool { return number == 0 || number >= AtOnce }
 
 // Lowest returns the lowest number with which an agent carries out a kind of command correctly.
 func Lowest(kind api.Kind) int {
