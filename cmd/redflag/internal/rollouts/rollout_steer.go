@@ -60,7 +60,7 @@ the selected agents, and goes on for its others.
 The rollback keeps the rollout's --per-site and --per-label, unless you give others or --per-site 0.
 It keeps nothing else of its plan, such as its --window. A machine that the version has broken goes back
 at once. The others wait for their maintenance windows, unless you pass --now. A reboot always waits
-for the window.` + blocksHelp
+for the window, and the machine keeps its turn until then.` + blocksHelp
 	rollback.Flags().StringVar(&back.ID, "rollout-id", "", rolloutIDHelp)
 	rollback.Flags().StringArrayVar(&to, "to", nil, "roll back only these machines: region:NAME, label:KEY=VALUE, agent:ID or all; may be repeated (default: the machines of the rollout)")
 	rollback.Flags().BoolVar(&now, "now", false, "let all machines go back outside of their maintenance windows, and not only broken ones; a reboot still waits; needs the role admin")
