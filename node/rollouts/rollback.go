@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -27,6 +28,9 @@ const maxNamed = 100
 
 // maxWarnings limits how many other rollouts a rollback warns about.
 const maxWarnings = 10
+
+// pollsPerQuery limits how many last polls another node sends in one answer.
+const pollsPerQuery = 1000
 
 // RollBack creates a rollout that restores the previous version on the agents that have this rollout's version,
 // whichever command installed it. Unless the request selects agents, it first aborts this rollout if it has not finished.
@@ -197,22 +201,40 @@ func (ro *Rollouts) checkOneVersion(ctx context.Context, e state.CreateRollout) 
 	if _, repeated := st.Rollout(e.ID); repeated || e.Kind != api.KindRollback {
 		return nil
 	}
-	selected := st.Selected(e.Selector)
+	byVersion := ro.versionsOn(ctx, e.Artifact, st.Selected(e.Selector))
+	if len(byVersion) < 2 {
+		return nil
+	}
 	var found []string
-	for _, version := range st.AssignedVersions(e.Artifact) {
-		holders, err := ro.holdersOf(ctx, e.Artifact, version)
-		if err != nil {
-			return err
-		}
-		if holders.Intersects(selected) {
-			found = append(found, version+" on "+ro.machines(roaring.And(holders, selected)))
-		}
-		if len(found) > 1 {
-			return api.Errorf(api.CodeConflict, "the selected machines have different versions of %s: %s", e.Artifact, strings.Join(found, ", and ")).
-				WithHint("name the rollout of the bad version: redflag rollout rollback ID --to MACHINES")
+	for _, version := range slices.Backward(slices.Sorted(maps.Keys(byVersion))) {
+		found = append(found, version+" on "+ro.machines(byVersion[version]))
+	}
+	return api.Errorf(api.CodeConflict, "the selected machines have different versions of %s: %s", e.Artifact, strings.Join(found[:2], ", and ")).
+		WithHint("name the rollout of the bad version: redflag rollout rollback ID --to MACHINES")
+}
+
+// versionsOn groups machines by the version of an artifact in their last polls. A machine that no node has seen is taken to
+// have the version that is assigned to it.
+func (ro *Rollouts) versionsOn(ctx context.Context, artifact string, machines *roaring.Bitmap) map[string]*roaring.Bitmap {
+	st := ro.replica.State()
+	var ids, seen []string
+	for _, agent := range st.AgentsOf(machines) {
+		ids = append(ids, agent.ID)
+	}
+	holders := map[string][]string{}
+	for some := range slices.Chunk(ids, pollsPerQuery) {
+		for id, poll := range ro.presence.Everywhere(ctx, presence.Query{Agents: some}) {
+			seen = append(seen, id)
+			if i := slices.IndexFunc(poll.Installed, func(in api.Installed) bool { return in.Name == artifact }); i >= 0 {
+				holders[poll.Installed[i].Version] = append(holders[poll.Installed[i].Version], id)
+			}
 		}
 	}
-	return nil
+	byVersion := st.AssignedAmong(artifact, roaring.AndNot(machines, st.Ordinals(seen)))
+	for version, ids := range holders {
+		byVersion[version] = roaring.Or(cmp.Or(byVersion[version], roaring.New()), st.Ordinals(ids))
+	}
+	return byVersion
 }
 
 // abortedToo names the rollouts that were aborted together with another. before has the IDs of the other rollouts of its
