@@ -20,8 +20,9 @@ import (
 
 // The causes that are no codes of waits.
 const (
-	stuckPaused api.WaitCode = "paused"
-	stuckUndone api.WaitCode = "undone"
+	stuckPaused    api.WaitCode = "paused"
+	stuckUndone    api.WaitCode = "undone"
+	stuckWithOther api.WaitCode = "other_halted"
 )
 
 const (
@@ -34,6 +35,10 @@ var stuckWords = map[api.WaitCode]wording{
 	stuckPaused: {
 		"{who}{rollout} is paused, so no further machine gets its version",
 		"go on with it: redflag rollout resume {subject}" + abortRollout,
+	},
+	stuckWithOther: {
+		"{who}{rollout} is paused, because another rollout of its version has halted",
+		"if the version is to blame, give it up: redflag rollout abort {subject}; otherwise go on with it: redflag rollout resume {subject}",
 	},
 	stuckUndone: {
 		"{who}{rollout} waits, because its version was rolled back for some of its machines",
@@ -147,6 +152,8 @@ func (w *stuckWatch) find(st *state.Machine, all []api.Rollout, now time.Time) (
 
 func (w *stuckWatch) causeOf(st *state.Machine, r *api.Rollout, all []api.Rollout) api.WaitCode {
 	switch {
+	case r.Cause == api.RolloutWithOther && !stoppedWithOriginal(r, all):
+		return stuckWithOther
 	case r.State == api.RolloutPaused && !stoppedWithOriginal(r, all):
 		return stuckPaused
 	case r.State != api.RolloutRunning, r.Kind == api.KindRehearsePatches:
@@ -166,7 +173,7 @@ func (w *stuckWatch) machinesOf(st *state.Machine, key stuckKey) *roaring.Bitmap
 		return w.machines[key]
 	case key.cause == stuckUndone:
 		return st.UndoneIn(key.rollout)
-	case key.cause == stuckPaused, key.cause == waits.Never:
+	case key.cause == stuckPaused, key.cause == stuckWithOther, key.cause == waits.Never:
 		return st.UnfinishedAgentsOf(key.rollout)
 	}
 	return roaring.New()

@@ -249,7 +249,7 @@ func nextStep(r api.Rollout, failures []api.ErrorClass) string {
 	case r.State == api.RolloutHalted:
 		return afterHalt(r)
 	case r.Cause == api.RolloutWithOther:
-		return "find the halted rollout with redflag rollout list, and roll it back or resume it; to continue only this one: redflag rollout resume " + r.ID
+		return "see why the other rollout halted, with redflag rollout list; if the version is to blame: redflag rollout abort " + r.ID + "; otherwise: redflag rollout resume " + r.ID
 	case stopped && !canRollBack(r):
 		return "redflag rollout resume " + r.ID + " to continue, or redflag rollout abort to end the rollout"
 	case stopped:

@@ -9,7 +9,7 @@ import { assigns, failures, works } from '../../ui/RolloutTable';
 /** adviceFor says what to do about a stopped rollout. After a halt the resume comes last, because it sends the change to further machines. */
 function adviceFor(r: Rollout): string {
   if (r.partial) return 'An operator without a scope decides how it goes on.';
-  if (r.cause === 'other_halted') return 'Roll the halted rollout back, or resume it, which resumes this one too.';
+  if (r.cause === 'other_halted') return 'First see why the other rollout halted. If the version is to blame, abort this one or roll it back. Otherwise resume it.';
   if (r.state === 'paused') return 'Resume it to go on.';
   if (r.cause === 'unproved') return 'First look at the commands of the canaries. Then try the change on other canaries, with a new rollout. Resume after that, or to go on without proof.';
   return `First look at the failure, then ${assigns(r) && !r.no_rollback ? 'roll back' : 'abort'}. Resume only if the change is not to blame.`;
