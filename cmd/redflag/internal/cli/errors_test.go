@@ -28,3 +28,10 @@ func TestReportKeepsTheTextAroundAnAPIError(t *testing.T) {
 		require.Equal(t, want, printed.String())
 	}
 }
+
+func TestRemovedFlagNamesItsReplacement(t *testing.T) {
+	root, group, create := &cobra.Command{Use: "redflag"}, &cobra.Command{Use: "rollout"}, &cobra.Command{Use: "create"}
+	root.AddCommand(group)
+	group.AddCommand(create)
+	require.ErrorContains(t, FlagError(create, create.ParseFlags([]string{"--rollback"})), "next: use redflag rollout rollback ID --to")
+}

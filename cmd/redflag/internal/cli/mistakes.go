@@ -101,7 +101,15 @@ func FlagError(cmd *cobra.Command, err error) error {
 	if args := cmd.Flags().Args(); cmd.HasAvailableSubCommands() && cmd.ValidateArgs(args) != nil && len(args) > 0 {
 		return unknownCommand(cmd, args[0]) // the flag may be right for the command that was meant
 	}
+	if instead, ok := removedFlags[PathOf(cmd)+" --"+e.GetSpecifiedName()]; ok {
+		return Usagef("%w\n  next: %s", err, instead)
+	}
 	return Usagef("%w%s", err, DidYouMean(cmp.Or(e.GetSpecifiedShortnames(), e.GetSpecifiedName()), "--", flagNames(cmd)))
+}
+
+// removedFlags says what to use instead of the flags that an earlier manual shows.
+var removedFlags = map[string]string{
+	"rollout create --rollback": "use redflag rollout rollback ID --to MACHINES; redflag rollout list shows the ID of the bad version's rollout",
 }
 
 func flagNames(cmd *cobra.Command) (names []string) {
