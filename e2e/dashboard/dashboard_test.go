@@ -23,7 +23,7 @@ func TestDashboard(t *testing.T) {
 	procs := m.Cluster()
 	b := newBrowser(m, chromium, procs["n1"].Runtime.API)
 	call(b, emulation.SetTimezoneOverride, emulation.SetTimezoneOverrideParams{TimezoneID: "UTC"}) // the zone of typed windows
-	b.excuse("status of 404", "status of 401") // parts of the API that are not there yet; a wrong token
+	b.excuse("status of 404", "status of 401")                                                     // parts of the API that are not there yet; a wrong token
 
 	b.signIn(m)
 	b.shoot("first-run")
