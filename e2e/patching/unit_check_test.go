@@ -51,5 +51,9 @@ func TestUnitCheckRestartsOnlyWhatTheSetHasReplaced(t *testing.T) {
 	r.WantState("succeeded", r.CommandOf(r.Finish("rollout", "rollback", r.Agent+"-3.0"), r.Agent))
 	require.Equal(t, "1.0 install ok installed", r.Dpkg("web"))
 	r.Must(runsInstalledFile)
+
+	r.Must("cp /opt/web /opt/new && mv /opt/new /opt/web") // an earlier update has replaced it, and restarted nothing
+	r.WantState("rolled_back", rollOut("4.0", "/bin/false"))
+	r.Must(runsInstalledFile)
 	require.Equal(t, before, r.Must(runOfDB))
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -107,7 +108,8 @@ func servicesToKeepFresh(job *install.Job) []string {
 	return api.CheckedServices(set.Install.Checks)
 }
 
-// replacedCode returns the replaced programs and libraries that each of servicesToKeepFresh runs.
+// replacedCode returns the replaced programs and libraries that each of servicesToKeepFresh runs. Each has the size and the time
+// of the file that is on the disk now, so that a file shows if it is replaced a second time.
 func (p *Installer) replacedCode(job *install.Job) map[string][]string {
 	names := servicesToKeepFresh(job)
 	if len(names) == 0 {
@@ -116,7 +118,12 @@ func (p *Installer) replacedCode(job *install.Job) map[string][]string {
 	all, _ := p.host.Machine.ReplacedCode() // the next scan reports services that could not be examined
 	found := map[string][]string{}
 	for _, name := range names {
-		found[name] = slices.Concat(all[name], all[name+".service"])
+		for _, path := range slices.Concat(all[name], all[name+".service"]) {
+			if info, err := os.Stat(p.host.Machine.Path(path)); err == nil { // a removed file has only its path
+				path = fmt.Sprint(path, " ", info.Size(), " ", info.ModTime().UnixNano())
+			}
+			found[name] = append(found[name], path)
+		}
 	}
 	return found
 }
@@ -133,7 +140,7 @@ func (p *Installer) noteOutdated(job *install.Job) error {
 		return err
 	}
 	for _, name := range servicesToKeepFresh(job) {
-		if slices.ContainsFunc(now[name], func(path string) bool { return !slices.Contains(before.Replaced[name], path) }) {
+		if slices.ContainsFunc(now[name], func(file string) bool { return !slices.Contains(before.Replaced[name], file) }) {
 			job.Outdated = append(job.Outdated, name)
 		}
 	}
