@@ -146,6 +146,7 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 			t.log.Debug("install stage", "stage", string(s))
 			e.setPhase(t, phaseOf(s))
 			if s == install.StageApplying || s == install.StageReverting { // these stages never wait for a lock
+				freeing.Stop() // the timer of an earlier stage must not free the locks in the middle of this one
 				e.takeLocks(t)
 				if startsApplication(r.Install) || (t.Install.Old != nil && startsApplication(t.Install.Old.Install)) {
 					freeing.Reset(containersStop)
