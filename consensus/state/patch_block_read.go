@@ -86,6 +86,11 @@ func (x *index) awaitsFix(b *block) bool {
 // agentsUnderBlock returns all agents to which a block applies.
 func (x *index) agentsUnderBlock(b *block) *roaring.Bitmap {
 	agents := x.selectAgents(*cmp.Or(b.Scope, &api.Selector{All: true}))
+	for _, a := range x.assignments {
+		if b.followsUndone(a) {
+			agents.Or(a.undone)
+		}
+	}
 	for _, s := range b.Released {
 		agents.AndNot(x.selectAgents(s))
 	}

@@ -75,9 +75,14 @@ func (b *block) holdsBack(d delivery) bool {
 // set back, whatever their labels become.
 func (x *index) blockApplies(b *block, ordinal uint32) bool {
 	agent := &x.rows[ordinal].Agent
-	undone := func(a *assignment) bool { return a.row.Index == b.Decided && a.undone.Contains(ordinal) }
+	undone := func(a *assignment) bool { return b.followsUndone(a) && a.undone.Contains(ordinal) }
 	released := slices.ContainsFunc(b.Released, func(s api.Selector) bool { return s.Matches(agent) })
-	return !released && (b.Scope == nil || b.Scope.Matches(agent) || (b.Cause == api.BlockRolledBack && slices.ContainsFunc(x.assignments, undone)))
+	return !released && (b.Scope == nil || b.Scope.Matches(agent) || slices.ContainsFunc(x.assignments, undone))
+}
+
+// followsUndone reports whether a block applies to the machines that have rolled an assignment back, whatever their labels.
+func (b *block) followsUndone(a *assignment) bool {
+	return b.Cause == api.BlockRolledBack && a.row.Index == b.Decided
 }
 
 // firstBlockFor returns the oldest block that keeps a patch set from being installed on an agent, or nil.

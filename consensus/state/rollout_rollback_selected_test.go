@@ -112,6 +112,8 @@ func TestRollbackOfOneMachineBlocksNoOther(t *testing.T) {
 	r.undoSelected("back", "a", named(0), 0)
 	require.NotEmpty(t, r.waitCode("b", 0))
 	require.Empty(t, r.waitCode("b", 1))
+	x := r.Machine.index
+	require.Equal(t, []uint32{0}, x.agentsUnderBlock(x.blocks[0]).ToArray(), "the listings know it too")
 }
 
 func TestResumeOverrulesNoRollbackForAMachineThatHadBegun(t *testing.T) {
@@ -143,6 +145,8 @@ func TestLabelLiftsNoBlockOfARollback(t *testing.T) {
 	r.must(LabelAgent{AgentID: agentName(0), Set: map[string]string{"ring": "none"}})
 	require.NotEmpty(t, r.waitCode("b", 0))
 	require.Empty(t, r.waitCode("b", 1))
+	x := r.Machine.index
+	require.Equal(t, []uint32{0}, x.agentsUnderBlock(x.blocks[0]).ToArray(), "the listings know it too")
 }
 
 func TestLateMachinesKeepThePlanOfTheirOwnRollback(t *testing.T) {
