@@ -185,7 +185,10 @@ func (r released) checkInstall() {
 func (r released) checkRollback() {
 	previous := r.appFile("kiosk-1", "versions/1.0.0")
 	require.NotEqual(r.T, previous, r.appFile("kiosk-1", "current"))
-	r.Run("rollout", "rollback", r.LastInstall("kiosk-1", "app"), "--to", "agent:kiosk-1", "--no-retry", "--watch")
+	var commands []api.Command // the last install of some recordings has failed
+	r.RunJSON(&commands, "commands", "--agent", "kiosk-1", "--artifact", "app", "--state", "succeeded")
+	require.NotEmpty(r.T, commands)
+	r.Run("rollout", "rollback", commands[0].RolloutID, "--to", "agent:kiosk-1", "--no-retry", "--watch")
 	require.Equal(r.T, previous, r.appFile("kiosk-1", "current"))
 }
 
