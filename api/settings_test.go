@@ -60,6 +60,9 @@ func TestSettingsAreDocumented(t *testing.T) {
 		case s.Max != "":
 			values += "; at most " + s.Max
 		}
+		if s.IsNoDataCap(s.Default) { // typed in its stored form, it is refused
+			s.Default = "unlimited"
+		}
 		page.WriteString(referencetest.Row(referencetest.Code(string(s.Key)), referencetest.Code(s.Default), layers[s.Scope], s.Description, values))
 	}
 	referencetest.Check(t, "../docs/reference/settings.md", page.String())
