@@ -37,6 +37,10 @@ type SoakReport struct {
 	// Problem says why the machine has failed its soak. It is empty while the machine is well. If the machine
 	// undoes the change, it reports again with the result.
 	Problem string `json:"problem,omitempty"`
+	// Repaired means that the machine works again in spite of Problem: its checks pass, and what had died runs, whether it
+	// has undone the change or somebody has fixed it. Nodes keep asking about a command for as long as its machine keeps
+	// others waiting, also about one that has failed.
+	Repaired bool `json:"repaired,omitempty"`
 }
 
 // ConcernKind says what has become of an agent after it began to change.
@@ -67,7 +71,7 @@ type Concern struct {
 // Describe sets the texts of r that depend on the time: Waiting, and the summaries of Concerns.
 func (r *Rollout) Describe(now time.Time) {
 	stopped := r.State == RolloutPaused || r.State == RolloutHalted // it stays so after it has finished
-	ended := r.State.Ended() || (stopped && r.Unfinished()+r.Soaking == 0)
+	ended := r.IsOver() || (stopped && r.Unfinished()+r.Soaking == 0)
 	for i := range r.Concerns {
 		r.Concerns[i].Summary = r.Concerns[i].summary(now, ended)
 	}

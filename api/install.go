@@ -87,6 +87,9 @@ type Install struct {
 	// NoRollback lets an InstallDeb go ahead where the installed package cannot be kept
 	// for a rollback. Without it such a machine refuses the install.
 	NoRollback bool `json:"no_rollback,omitempty"`
+	// Irreversible marks a point of no return, such as a migration of data. A machine never undoes such a version by itself,
+	// and a rollback of it is refused.
+	Irreversible bool `json:"irreversible,omitempty"`
 	// Reboot says whether the machine restarts after an InstallPatches, InstallMSI or
 	// InstallEXE. The default is RebootNever.
 	Reboot RebootPolicy `json:"reboot,omitempty"`

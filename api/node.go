@@ -12,6 +12,8 @@ type Node struct {
 	// NonVoter nodes replicate the state and answer polls but do not vote. They are
 	// for regions far from the voters.
 	NonVoter bool `json:"non_voter,omitempty" cbor:"6,keyasint,omitempty"`
+	// Machine is that of an Agent on the same machine, or empty if it is not known.
+	Machine string `json:"machine,omitempty" cbor:"7,keyasint,omitempty"`
 	// Confirmed is the version of the newest CA bundle that the node has, and
 	// Issuer the key id of the authority that issued its certificate.
 	Confirmed uint64 `json:"-" cbor:"40,keyasint,omitempty"`

@@ -13,6 +13,8 @@ type Price struct {
 	Summary  string   `json:"summary"`
 	Warnings []string `json:"warnings,omitempty"`
 	Notes    []string `json:"notes,omitempty"`
+	// Plan is that of the request, with the defaults that the rollout would get.
+	Plan *Plan `json:"plan,omitempty"`
 	// Waves and End, the earliest time of the last change, are set if the request has a plan. End is zero for never.
 	Waves []WaveForecast `json:"waves,omitempty"`
 	End   time.Time      `json:"end,omitzero"`

@@ -22,10 +22,17 @@ func (r *Rollout) Unfinished() (n int) {
 	return n
 }
 
-// OnlyOffline reports whether a running rollout has finished on all agents but those that are
-// offline or lost.
+// GoesOn reports whether a rollout is running, or is done and still watches machines or has commands for offline ones.
+func (r *Rollout) GoesOn() bool {
+	return r.State == RolloutRunning || (r.State == RolloutDone && r.Unfinished()+r.Soaking > 0)
+}
+
+// IsOver reports whether a rollout is cancelled, or is done and has nothing left to do.
+func (r *Rollout) IsOver() bool { return r.State.Ended() && !r.GoesOn() }
+
+// OnlyOffline reports whether a rollout has finished on all agents but those that are offline or lost.
 func (r *Rollout) OnlyOffline() bool {
-	return r.State == RolloutRunning && r.Wave == r.Waves && r.Offline+r.Lost > 0 && r.Working()+r.Soaking == 0
+	return r.GoesOn() && r.Wave == r.Waves && r.Offline+r.Lost > 0 && r.Working()+r.Soaking == 0
 }
 
 // WaitingFor says in one line what an unfinished rollout is waiting for.
@@ -35,7 +42,7 @@ func (r *Rollout) WaitingFor(now time.Time) string {
 		wave = fmt.Sprintf(" of wave %d of %d", r.Wave, r.Waves)
 	}
 	switch {
-	case r.State.Ended():
+	case r.IsOver():
 		return ""
 	case r.State == RolloutPaused && r.Cause == RolloutReplaced:
 		return "an operator, because it was " + r.Reason

@@ -74,6 +74,7 @@ const (
 	SettingRemoveDeadAfter SettingKey = "cluster.remove_dead_after"
 	SettingMinVoters       SettingKey = "cluster.min_voters"
 	SettingOfflineAfter    SettingKey = "rollout.offline_after"
+	SettingSoak            SettingKey = "rollout.soak"
 	SettingLostAfter       SettingKey = "rollout.lost_after"
 	SettingOutageWait      SettingKey = "rollout.outage_wait"
 	SettingCertificateLife SettingKey = "trust.certificate_life"
@@ -233,6 +234,7 @@ var SettingSpecs = withUnits(append([]SettingSpec{
 	{Key: SettingRemoveDeadAfter, Type: SettingDuration, Default: "0s", Min: "0s", Max: "8760h", Scope: ScopeCluster, Description: "how long a node may be dead before it is removed from the cluster; 0s for never"},
 	{Key: SettingMinVoters, Type: SettingInt, Default: "3", Min: "1", Max: "9", Scope: ScopeCluster, Description: "number of voters that must remain after the removal of a dead node"},
 	{Key: SettingOfflineAfter, Type: SettingDuration, Default: "0s", Min: "0s", Max: "8784h", Scope: ScopeCluster, Description: "how long after an agent's last poll a rollout stops waiting for it; the agent follows when it is back; 0s for three polls"},
+	{Key: SettingSoak, Type: SettingDuration, Default: "5m", Min: "0s", Max: "24h", Scope: ScopeCluster, Description: "how long each machine is watched after its change, in new rollouts without --soak; the next wave waits for that; 0s for not at all"},
 	{Key: SettingLostAfter, Type: SettingDuration, Default: "30m", Min: "1s", Max: "8784h", Scope: ScopeCluster, Description: "how long an agent may be offline after it began to change, or in its soak, before it counts as failed; allow for the slowest reboot"},
 	{Key: SettingOutageWait, Type: SettingDuration, Default: "12h", Min: "0s", Max: "8784h", Scope: ScopeCluster, Description: "how much longer than rollout.lost_after a patch rollout waits if a whole site is offline; 0s for no longer, which is also the default if rollout.lost_after is below 30m"},
 	{Key: SettingCertificateLife, Type: SettingDuration, Default: "168h", Min: "10s", Max: "8784h", Scope: ScopeCluster, Description: "validity of a node's or an agent's certificate; it is renewed after two thirds of it"},

@@ -32,7 +32,10 @@ type Terms struct {
 }
 
 // TakesTurns reports whether the plan limits how many machines of a site or a label change at a time.
-func (p *Plan) TakesTurns() bool { return p.PerSite > 0 || len(p.PerLabel) > 0 }
+func (p *Plan) TakesTurns() bool { return p.HalfSite || p.HasOwnTurns() }
+
+// HasOwnTurns reports whether the operator has given such a limit as a number.
+func (p *Plan) HasOwnTurns() bool { return p.PerSite > 0 || len(p.PerLabel) > 0 }
 
 const (
 	maxPerLabel = 8

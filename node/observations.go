@@ -77,7 +77,7 @@ func (n *Node) openObservations(ctx context.Context) (*observed.Store, error) {
 		Sites: n.sites.All, FormOf: n.sites.FormOf, Preview: n.rollouts.Preview,
 	}
 	n.files = &files.Files{Replica: n.replica, Estimates: n.estimates, Payloads: n.payloads, Mirror: n.mirror, Images: n.images}
-	n.rollouts.DataCaps, n.rollouts.PatchSet, n.rollouts.Installed = n.estimates.DataCaps, n.patchsets.Approved, n.inventory.Each
+	n.rollouts.DataCaps = n.estimates.DataCaps
 	if err := errors.Join(n.inventory.Load(ctx), n.sites.Open(ctx, store)); err != nil {
 		return nil, errors.Join(err, store.Close())
 	}

@@ -64,7 +64,7 @@ func (r *run) sendCatchUp(ctx context.Context, base string, late []string) error
 	req.Plan.RegionOrder = nil
 	req.Plan.Urgent = false
 	req.Plan.Expiry = 0
-	req.Plan.MaxFailurePercent = 0 // its failures count among the late machines of the base
+	req.Plan.DropFailureLimit() // its failures count among the late machines of the base
 	sent, err := r.send(ctx, req, func() (bool, error) { return r.approveCatchUp(ctx, req.Version, base, late) })
 	if sent {
 		r.out.CatchUp = req.Version

@@ -24,6 +24,7 @@ var claims = map[EntryType]claim{
 	TypeConfirmTrust:    {},
 	TypeFollowUp:        {}, // installs what an operator has assigned
 	TypeMakeWay:         {}, // only changes the order of machines next to a broken one
+	TypeNoteRepair:      {}, // only frees a turn that the built-in limits have given
 	TypeDescribeSet:     {}, // must match the hash that an operator has signed
 	TypeNoteLate:        {}, // only delays a late machine once, by a few hours
 	TypeNoteNotifier:    {}, // only opens or postpones an event, or holds back the mail of a standby notifier

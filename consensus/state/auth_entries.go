@@ -40,7 +40,8 @@ func NewRetry(req api.RetryRequest, of api.Rollout, members []byte) CreateRollou
 	plan := of.Plan
 	plan.Waves = nil
 	plan.RegionOrder = nil
-	plan.MaxFailurePercent = 0
+	plan.DefaultWaves = false
+	plan.DropFailureLimit()
 	plan.Dynamic = false
 	plan.Soak = 0
 	plan.IgnoreWindowsUntil = time.Time{}

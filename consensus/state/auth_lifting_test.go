@@ -30,7 +30,7 @@ func TestOnlyAnAdminLiftsTheWindows(t *testing.T) {
 	_, plan, _ := g.PlanOf("now")
 	shown, _ := g.Rollout("now")
 	held := api.Command{RolloutID: "now"}
-	g.AddCommandTerms(&held)
+	g.AddCommandTerms(&held, Site{})
 	for _, until := range []time.Time{plan.IgnoreWindowsUntil, shown.Plan.IgnoreWindowsUntil, held.Terms.IgnoreWindowsUntil} {
 		require.Equal(t, shown.CreatedAt.Add(24*time.Hour), until)
 	}

@@ -345,7 +345,7 @@ func (r requested[B]) withNodeDefaults(want, got CreateRollout) CreateRollout {
 		plan.Retries = chosen.Retries
 	}
 	if !r.tx.hasNewRules() { // nodes at Floor do not read these
-		want.Anyway, plan.AtOnce = false, false
+		want.Anyway, plan.AtOnce, plan.NoFailures = false, false, false
 	}
 	want.Renews = got.Renews && MayRenew(want)
 	plan.Timeout = cmp.Or(plan.Timeout, chosen.Timeout)
@@ -354,7 +354,11 @@ func (r requested[B]) withNodeDefaults(want, got CreateRollout) CreateRollout {
 	want.CreatedBy = r.by.ID
 	want.CorrelationID = got.CorrelationID
 	want.Plan = &plan
-	return want
+	if !r.tx.hasNewRules() {
+		return want.WithDefaults(Floor)
+	}
+	want.Preferred = got.Preferred
+	return want.WithDefaults(Level)
 }
 
 // originalRollout returns the fields of a stored rollout that are needed to build its retry or rollback.

@@ -26,7 +26,14 @@ type AnnounceChange struct {
 	Phase     api.Phase `cbor:"3,keyasint"`
 	Asks      bool      `cbor:"4,keyasint,omitempty"` // the agent asks for permission, and has changed nothing yet
 	Site      string    `cbor:"5,keyasint,omitempty"` // the agent's site, for rollouts with a concurrency limit
+	// SiteSize and Voter are those of Site.
+	SiteSize int  `cbor:"6,keyasint,omitempty"`
+	Voter    bool `cbor:"7,keyasint,omitempty"`
 }
+
+func (e AnnounceChange) level() int { return e.site().level() }
+
+func (e AnnounceChange) site() *Site { return &Site{Name: e.Site, Size: e.SiteSize, Voter: e.Voter} }
 
 func (AnnounceChange) entryType() EntryType { return TypeAnnounceChange }
 
@@ -47,7 +54,7 @@ func (e AnnounceChange) announce(t *tx) *api.Error {
 	row := *c.row
 	t.noteAgentSeen(&row)
 	machine := t.candidateOf(c)
-	machine.site = &Site{Name: e.Site}
+	machine.site = e.site()
 	ends := e.Asks && machine.mustDropCommand(&row)
 	switch {
 	case ends && a.row.closedAt().IsZero() && row.mayGiveBack():
@@ -62,7 +69,7 @@ func (e AnnounceChange) announce(t *tx) *api.Error {
 		if why := t.machine.index.verdict(machine); why.Code != "" {
 			return errMustWait(e.CommandID, why)
 		}
-		t.takeTurn(c, &row, e.Site)
+		t.takeTurn(c, &row, machine.site)
 		e.recordBegin(&row.Evidence)
 	default:
 		e.recordBegin(&row.Evidence)
@@ -104,7 +111,8 @@ func (e AnnounceChange) recordWait(a *activeRollout, row *executionRow) {
 		return
 	}
 	v.Ready = e.Phase == api.PhaseWaiting
-	v.Alone = v.Alone || (v.Ready && plan.FetchAhead && !plan.TakesTurns() && a.wave < len(a.waves))
+	takesTurns := plan.TakesTurns() || (e.Voter && plan.Completed)
+	v.Alone = v.Alone || (v.Ready && plan.FetchAhead && !takesTurns && a.wave < len(a.waves))
 	if !row.earlierTryMayHaveChanged() {
 		v.Began = false
 	}

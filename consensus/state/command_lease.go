@@ -28,7 +28,14 @@ type Lease struct {
 	// Early lists the commands that are sent before their window, so that their timeouts do not run yet. It counts only in
 	// rollouts with api.Plan.DownloadEarly.
 	Early []string `cbor:"7,keyasint,omitempty"`
+	// SiteSize and Voter are those of Site.
+	SiteSize int  `cbor:"8,keyasint,omitempty"`
+	Voter    bool `cbor:"9,keyasint,omitempty"`
 }
+
+func (e Lease) level() int { return e.site().level() }
+
+func (e Lease) site() *Site { return &Site{Name: e.Site, Size: e.SiteSize, Voter: e.Voter} }
 
 func (Lease) entryType() EntryType { return TypeLease }
 
@@ -60,13 +67,13 @@ func (e Lease) lease(t *tx, commandID string) *api.Error {
 	}
 	machine := t.candidateOf(c).withSendTimes(t.now, &row)
 	if !e.Announces {
-		machine.site = &Site{Name: e.Site}
+		machine.site = e.site()
 	}
 	if why := t.machine.index.verdict(machine); why.Code != "" {
 		return errMustWait(commandID, why)
 	}
 	if !e.Announces {
-		t.takeTurn(c, &row, e.Site)
+		t.takeTurn(c, &row, machine.site)
 	}
 	row.State = api.StateLeased
 	row.Attempt++

@@ -81,6 +81,7 @@ const (
 	TypeSetSilent        EntryType = 105
 	TypeReplaceCommand   EntryType = 106
 	TypeMakeWay          EntryType = 109
+	TypeNoteRepair       EntryType = 113
 
 	TypeRecordEvent EntryType = 110
 	TypeHandleEvent EntryType = 111
@@ -163,6 +164,7 @@ var bodies = map[EntryType]func([]byte) (body, error){
 	TypeReplaceCommand:   decodeAs[ReplaceCommand],
 	TypeMakeWay:          decodeAs[MakeWay],
 	TypeEndSoak:          decodeAs[EndSoak],
+	TypeNoteRepair:       decodeAs[NoteRepair],
 	TypeSetSilent:        decodeAs[SetSilent],
 
 	TypeRecordEvent: decodeAs[RecordEvent],

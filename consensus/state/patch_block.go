@@ -282,7 +282,7 @@ func (t *tx) unblockProvedVersions(r *activeRollout, p *progressRow) {
 // hasFinishedWell reports whether all online machines of the opened waves have finished, without exceeding the plan's
 // failure limit. If the plan has no limit, there must be no failure.
 func (a *activeRollout) hasFinishedWell(p *progressRow) bool {
-	tolerated := a.row.Plan.MaxFailurePercent > 0 || p.countFailed() == 0
+	tolerated := a.row.Plan.HasFailureLimit() || p.countFailed() == 0
 	through := p.Evidence.Soaking == 0 && a.hasNoWorkingAgents()
 	return tolerated && through && a.row.closedAt().IsZero()
 }

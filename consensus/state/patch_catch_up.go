@@ -142,7 +142,7 @@ func (x *index) patchDayOfCatchUp(s *patchSet) *assignment {
 // failures, or nil. A catch-up rollout, which installs the updates that late machines have missed, may have no failure
 // limit of its own. Its failures then halt the policy's regular patch set on which the catch-up is based.
 func (x *index) haltableAssignment(r *rolloutRow) *assignment {
-	if day := x.patchDayOfCatchUp(x.patchSetOf(r)); day != nil && r.Plan.MaxFailurePercent == 0 && !day.row.Stop.isAborted() {
+	if day := x.patchDayOfCatchUp(x.patchSetOf(r)); day != nil && !r.Plan.HasFailureLimit() && !day.row.Stop.isAborted() {
 		return day
 	}
 	return x.stoppableAssignment(r)

@@ -262,6 +262,7 @@ func (t *tx) assignWave(r *activeRollout, wave *roaring.Bitmap) {
 // or urgency.
 func planForLateAgents(plan api.Plan) api.Plan {
 	plan.Waves = nil
+	plan.DefaultWaves = false
 	plan.RegionOrder = nil
 	plan.Dynamic = false
 	plan.Urgent = false

@@ -14,7 +14,7 @@ import (
 // A machine is broken if it fails, stops responding or becomes unhealthy while it holds a turn under a concurrency
 // limit. It then stops the other machines of its groups, such as its site, in all rollouts of that artifact that have
 // such a limit. This lasts beyond the rollout, until a command succeeds on the machine, the machine is revoked, or an
-// operator resumes. A machine that becomes unhealthy without holding a turn is recorded as broken too, but stops no
+// operator resumes. Under a built-in limit it only keeps its own turn, and only until it works again. A machine that becomes unhealthy without holding a turn is recorded as broken too, but stops no
 // other machine.
 
 // brokenRow records that a change has left a machine failed, unreachable or unhealthy.
@@ -25,6 +25,10 @@ type brokenRow struct {
 	// Unhealthy means that a service or a health check still fails. The success of another patch set does not
 	// necessarily fix that.
 	Unhealthy bool `cbor:"4,keyasint,omitempty"`
+	// Command is the command that has broken the machine, if its plan was completed. Lasting are those of Groups that
+	// still wait once the machine has repaired itself, because an operator has set their limits.
+	Command string   `cbor:"5,keyasint,omitempty"`
+	Lasting []string `cbor:"6,keyasint,omitempty"`
 }
 
 // describeBroken returns a phrase that says what has happened to a broken machine.
@@ -145,8 +149,20 @@ func (t *tx) updateBroken(c *command, before, row *executionRow) {
 	if !row.hasNewFailure(before) || !x.all.Contains(c.ordinal) {
 		return
 	}
-	if len(before.Groups) > 0 {
-		d.Groups = before.Groups
+	groups := before.Groups
+	if c.rollout.Plan.Completed {
+		lasting := slices.DeleteFunc(slices.Clone(groups), c.rollout.hasShortTurns)
+		if row.leavesMachineAsItWas(before) {
+			groups = lasting
+		}
+		if len(groups) > 0 || row.leavesUnhealthy() {
+			d.Command, d.Lasting = api.TryID(c.rollout.ID, c.agentID, before.try()), lasting
+		}
+	} else if len(groups) > 0 {
+		d.Command, d.Lasting = "", nil
+	}
+	if len(groups) > 0 {
+		d.Groups = groups
 		d.Lost = row.Evidence.Concern == api.ConcernLost
 		d.Rollback = c.rollout.Kind == api.KindRollback
 	}
@@ -163,6 +179,14 @@ func (x *executionRow) hasNewFailure(before *executionRow) bool {
 	retried := x.try() > before.try() && !leavesUnchanged(x.Earlier[len(x.Earlier)-1].Failure)
 	known := before.countsAsFailure() && x.State == before.State && x.Evidence.Concern == before.Evidence.Concern
 	return retried || (x.countsAsFailure() && !known)
+}
+
+// leavesMachineAsItWas reports whether a try that has just failed was undone, or has changed nothing.
+func (x *executionRow) leavesMachineAsItWas(before *executionRow) bool {
+	if x.try() > before.try() {
+		return false // hasNewFailure counts such a try only if it may have changed the machine
+	}
+	return x.State == api.StateRolledBack || (x.State == api.StateFailed && x.Failure != nil && leavesUnchanged(x.Failure))
 }
 
 // leavesUnhealthy reports whether a command has left its change in place although the machine failed a health check,
@@ -229,7 +253,7 @@ func (t *tx) presumeHealthy(a *assignment) {
 // machine makes the others wait. Broken machines that do not concern these rollouts stay recorded, because they may
 // belong to another operator.
 func (t *tx) reopenSites(artifact string, selector api.Selector, plan *api.Plan, batches ...*activeRollout) {
-	if !plan.TakesTurns() {
+	if !plan.TakesTurns() && !plan.Completed {
 		return
 	}
 	x := t.machine.index
@@ -238,7 +262,8 @@ func (t *tx) reopenSites(artifact string, selector api.Selector, plan *api.Plan,
 		sites := map[uint32]string{}
 		t.eachExecution(a.row.ID, func(ordinal uint32, row *executionRow) { sites[ordinal] = row.Site })
 		for _, ordinal := range a.unfinishedSet().ToArray() {
-			maps.Copy(waiting, x.concurrencyLimitsOf(&a.row, ordinal, sites[ordinal]))
+			// The size only decides whether the site is a group at all.
+			maps.Copy(waiting, x.concurrencyLimitsOf(&a.row, ordinal, &Site{Name: sites[ordinal], Size: 2}))
 		}
 	}
 	concerns := func(ordinal uint32, groups []string) bool {

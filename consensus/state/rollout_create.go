@@ -22,8 +22,8 @@ type CreateRollout struct {
 	Selector      api.Selector `cbor:"5,keyasint"`
 	CorrelationID string       `cbor:"6,keyasint,omitempty"`
 	CreatedBy     string       `cbor:"7,keyasint,omitempty"`
-	// Plan must already contain all defaults that come from outside this package, so that a later version with other
-	// defaults applies the entry in the same way.
+	// Plan must already contain the defaults of retries and time limits, so that a later version with other defaults
+	// applies the entry in the same way. The rest is filled in if Defaults is set.
 	Plan *api.Plan `cbor:"8,keyasint,omitempty"`
 	// RollbackOf is the rollout to undo for the agents of Members, a bitmap.
 	RollbackOf string `cbor:"9,keyasint,omitempty"`
@@ -40,10 +40,15 @@ type CreateRollout struct {
 	OnlySelected bool `cbor:"14,keyasint,omitempty"`
 	// Anyway lets a retry pass a stop or a rollback of its version.
 	Anyway bool `cbor:"15,keyasint,omitempty"`
+	// Defaults makes the state complete the plan; see rollout_defaults.go.
+	Defaults bool `cbor:"16,keyasint,omitempty"`
+	// Preferred has bitmaps of the agents from which default waves are drawn first, those whose windows open soonest in
+	// front. The proposing node works them out, because the state knows no time zones.
+	Preferred [][]byte `cbor:"17,keyasint,omitempty"`
 }
 
 func (e CreateRollout) level() int {
-	if e.OnlySelected || e.Anyway || e.plan().AtOnce {
+	if e.OnlySelected || e.Anyway || e.Defaults || e.plan().AtOnce || e.plan().NoFailures {
 		return Level
 	}
 	return Floor
@@ -105,14 +110,21 @@ func (e CreateRollout) create(t *tx) *api.Error {
 		row.PerAgent = true
 		row.Undoes = e.versionToUndo(t)
 	}
+	e.linkRetryToOriginal(t, &row)
+	t.inheritPlan(&row, members)
+	if e.Defaults {
+		row.Asked, row.Preferred = new(e.plan()), e.Preferred
+		t.machine.index.completePlan(&row, members)
+	}
 	if row.Steps, row.Canaries, err = t.machine.index.labelSteps(&row.Plan, members); err != nil {
 		return err
 	}
 	if row.Steps == nil {
 		row.Steps = t.machine.index.regionSteps(&row.Plan, members)
 	}
-	e.linkRetryToOriginal(t, &row)
-	t.inheritPlan(&row, members)
+	if err := row.checkSoaksFit(); err != nil && e.Defaults {
+		return err
+	}
 	inPart := e.OnlySelected && !t.selectsWholeRollout(&row)
 	if row.PerAgent && !inPart {
 		t.endUndoneRollout(&row, members, e.OnlySelected)
@@ -157,6 +169,9 @@ func (e CreateRollout) validate() *api.Error {
 	}
 	if e.CorrelationID != "" && !api.ValidCorrelationID(e.CorrelationID) {
 		return api.Errorf(api.CodeInvalid, "the correlation id is not a trace id")
+	}
+	if len(e.Preferred) > maxPreferred {
+		return api.Errorf(api.CodeInvalid, "the rollout prefers too many sets of agents")
 	}
 	if e.RollbackOf != "" && (e.Kind != api.KindRollback || e.plan().Dynamic) {
 		return api.Errorf(api.CodeInvalid, "only a rollout of kind %s that is not dynamic can undo another", api.KindRollback)
@@ -275,12 +290,14 @@ func (e CreateRollout) row(t *tx, agents int) rolloutRow {
 
 // matches reports whether row is the rollout that e creates.
 func (e CreateRollout) matches(row *rolloutRow) bool {
-	plan := e.plan()
-	if !row.endedBeforeStops() {
+	plan, have := e.plan(), &row.Plan
+	if row.Asked != nil {
+		have = row.Asked
+	} else if !row.endedBeforeStops() {
 		plan = withInheritedPlan(row, plan, &row.Plan)
 	}
 	return e.Kind == row.Kind && e.Artifact == row.Artifact && e.Version == row.Version && sameSelector(e.Selector, row.Selector) &&
-		e.RollbackOf == row.RollbackOf && e.RetryOf == row.RetryOf && equalEncoded(plan, row.Plan)
+		e.RollbackOf == row.RollbackOf && e.RetryOf == row.RetryOf && equalEncoded(&plan, have)
 }
 
 func sameSelector(a, b api.Selector) bool {

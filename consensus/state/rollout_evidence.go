@@ -48,6 +48,8 @@ type evidence struct {
 	// Runs lists the package versions of a patch set that the machine runs. They count as proved once its soak has
 	// passed.
 	Runs api.PackageBits `cbor:"16,keyasint,omitempty"`
+	// TurnUntil is when the machine's short turn can end, during its soak. It is zero once the machine has been well then.
+	TurnUntil time.Time `cbor:"17,keyasint,omitzero"`
 }
 
 func (e *evidence) isSilent() bool {
@@ -165,7 +167,7 @@ func setMembership(set *roaring.Bitmap, ordinal uint32, member bool) {
 // a change. If such an agent stops polling, the change may have broken its machine.
 func (a *activeRollout) agentsThatMustPoll() *roaring.Bitmap {
 	switch {
-	case !a.row.CancelledAt.IsZero() && !a.row.Plan.TakesTurns():
+	case !a.row.CancelledAt.IsZero() && !a.row.Plan.TakesTurns() && !a.row.Plan.Completed:
 		// Agents are not watched after an abort. The exception is a rollout with a concurrency limit, whose agents keep
 		// their slots.
 		return roaring.New()
@@ -177,10 +179,9 @@ func (a *activeRollout) agentsThatMustPoll() *roaring.Bitmap {
 }
 
 // needsSoak reports whether an agent that succeeds now must be observed for the plan's soak time before it counts as a
-// success. In the last of several waves, the agent is observed only if a concurrency limit makes other machines wait
-// for it.
+// success. If the plan was not completed, the last of several waves is observed only under a concurrency limit.
 func (a *activeRollout) needsSoak() bool {
-	awaited := a.wave < len(a.waves) || len(a.waves) == 1 || a.row.Plan.TakesTurns()
+	awaited := a.row.Plan.Completed || a.wave < len(a.waves) || len(a.waves) == 1 || a.row.Plan.TakesTurns()
 	return a.row.Plan.Soak > 0 && a.row.closedAt().IsZero() && awaited
 }
 
@@ -216,6 +217,9 @@ func (t *tx) finalizeEvidence(c *command, row *executionRow) {
 		row.Evidence = evidence{}
 	case c.active.needsSoak() && !row.Evidence.Unchanged:
 		row.Evidence.SoakUntil = t.now.Add(time.Duration(c.rollout.Plan.Soak))
+		if slices.ContainsFunc(row.Groups, c.rollout.hasShortTurns) {
+			row.Evidence.TurnUntil = t.now.Add(min(shortTurn, time.Duration(c.rollout.Plan.Soak)))
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -31,8 +32,8 @@ func (e *evidence) toConcern(agentID string, state api.State) api.Concern {
 
 // AddCommandTerms adds the rollout's conditions to a command: the checks that the machine must pass (gates), the time
 // windows, the timeouts, and whether the agent must ask before it begins. Call it only for agents that tell their node
-// before they change their machine.
-func (m *Machine) AddCommandTerms(c *api.Command) {
+// before they change their machine. site is that of the agent.
+func (m *Machine) AddCommandTerms(c *api.Command, site Site) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	a := m.index.byID[c.RolloutID]
@@ -42,17 +43,19 @@ func (m *Machine) AddCommandTerms(c *api.Command) {
 	c.Announce = api.AnnounceTell
 	c.Soaks = a.needsSoak()
 	plan := &a.row.Plan
-	if a.wave < len(a.waves) || plan.TakesTurns() {
+	ordinal, known := m.index.ordinals[c.AgentID]
+	takesTurns := plan.HasOwnTurns() || a.row.awaitsSite(&site) || (known && len(m.index.concurrencyLimitsOf(&a.row, ordinal, &site)) > 0)
+	if a.wave < len(a.waves) || takesTurns {
 		c.Announce = api.AnnounceAsk
 	}
 	c.Terms = &api.Terms{
 		Gates: plan.Gates, FetchAhead: plan.FetchAhead, FetchWindows: api.FormatWindows(plan.FetchWindows), Urgent: plan.Urgent,
-		Turn: plan.TakesTurns(), Timeout: api.Duration(plan.CommandTimeout()), End: a.row.latestDeadline(),
+		Turn: takesTurns, Timeout: api.Duration(plan.CommandTimeout()), End: a.row.latestDeadline(),
 		AloneUntil:         slices.MinFunc([]time.Time{c.Deadline, a.row.ExpiresAt}, time.Time.Compare),
 		IgnoreWindowsUntil: a.row.planWithOverrideEnd().IgnoreWindowsUntil,
 		SkipsEmpty:         a.row.installsPatchSet(),
 	}
-	if ordinal, ok := m.index.ordinals[c.AgentID]; ok {
+	if known {
 		c.Terms.AtOnce = m.index.goesBackAtOnce(&a.row, ordinal)
 	}
 	if plan.OverrideHoldsAfter > 0 {
@@ -63,7 +66,8 @@ func (m *Machine) AddCommandTerms(c *api.Command) {
 // Soak is a succeeded command whose machine is still being observed before it counts as a success.
 type Soak struct {
 	Command api.Command
-	Until   time.Time
+	// Until is when the machine's short turn can end or, after that, the soak.
+	Until time.Time
 	// Checked means that the agent runs health checks during the soak. Otherwise it only polls.
 	Checked bool
 }
@@ -83,7 +87,7 @@ func (m *Machine) Soaks(agentID string) (soaks []Soak) {
 		}
 		var row executionRow
 		if m.readLocked(executionKey(a.row.ID, ordinal), &row) {
-			soaks = append(soaks, Soak{a.row.latestTry(agentID, m.index.agents[ordinal].region, &row), row.Evidence.SoakUntil, row.Evidence.Announces})
+			soaks = append(soaks, Soak{a.row.latestTry(agentID, m.index.agents[ordinal].region, &row), cmp.Or(row.Evidence.TurnUntil, row.Evidence.SoakUntil), row.Evidence.Announces})
 		}
 	}
 	return soaks

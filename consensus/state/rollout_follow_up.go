@@ -125,7 +125,7 @@ func (t *tx) createFollowUp(a *assignment, kind api.Kind, plan *api.Plan) *activ
 	if kind == api.KindInstall {
 		// This rollout needs no failure limit of its own, because the assignment counts the failures of all its
 		// follow-up rollouts together.
-		row.Plan.MaxFailurePercent = 0
+		row.Plan.DropFailureLimit()
 	}
 	if kind == api.KindInstall && a.row.OfAgent {
 		row.Kind = api.KindUpdateAgent

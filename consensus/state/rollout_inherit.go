@@ -31,7 +31,9 @@ func withInheritedPlan(row *rolloutRow, plan api.Plan, from *api.Plan) api.Plan 
 	case row.RetryOf != "":
 		plan.Soak = from.Soak
 	case row.Kind == api.KindRollback && !plan.NoTurns:
-		plan.PerSite = cmp.Or(plan.PerSite, from.PerSite)
+		if plan.PerSite == 0 && !plan.NoSiteLimit {
+			plan.PerSite, plan.NoSiteLimit = from.PerSite, from.NoSiteLimit
+		}
 		if len(plan.PerLabel) == 0 {
 			plan.PerLabel = from.PerLabel
 		}

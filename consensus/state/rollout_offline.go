@@ -72,7 +72,11 @@ func (t *tx) replaceOffline(a *activeRollout, p *progressRow) {
 	if a.current != nil && !a.standInsOfWave().IsEmpty() { // substitute canaries are added one at a time
 		return
 	}
-	next := t.pickAgents(a, roaring.AndNot(a.waiting, a.offline), a.countVacancies(p))
+	n := a.countVacancies(p)
+	if n <= 0 {
+		return
+	}
+	next := t.pickAgents(a, t.candidatesForWave(a), n)
 	if next.IsEmpty() {
 		return
 	}
@@ -90,6 +94,9 @@ func (a *activeRollout) countVacancies(p *progressRow) int {
 		if a.hasUnfinishedCommand(ordinal) {
 			n++
 		}
+	}
+	if a.isDefaultCanaryWave() && p.Released > 0 { // no other machine is put at risk while one canary is left
+		return min(n, 1-p.Size)
 	}
 	return n
 }

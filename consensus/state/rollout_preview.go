@@ -28,12 +28,12 @@ type PlannedWave struct {
 	Refills    bool
 }
 
-// PlannedWaves returns the waves into which a plan would divide the agents in members. It returns an error if a rollout
-// with that plan would be refused.
-func (m *Machine) PlannedWaves(plan *api.Plan, members *roaring.Bitmap) ([]PlannedWave, error) {
+// PlannedWaves returns the waves into which a plan would divide the agents in members. preferred is that of
+// CreateRollout. It returns an error if a rollout with that plan would be refused.
+func (m *Machine) PlannedWaves(plan *api.Plan, members *roaring.Bitmap, preferred ...[]byte) ([]PlannedWave, error) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	row := rolloutRow{Plan: *plan, Agents: int(members.GetCardinality())}
+	row := rolloutRow{Plan: *plan, Preferred: preferred, Agents: int(members.GetCardinality())}
 	var refused *api.Error
 	row.Steps, row.Canaries, refused = m.index.labelSteps(plan, members)
 	if refused != nil {
@@ -49,21 +49,21 @@ func (m *Machine) PlannedWaves(plan *api.Plan, members *roaring.Bitmap) ([]Plann
 // the end of each wave. earlier is the number of agents in waves that have already opened.
 func (x *index) plannedWaves(row *rolloutRow, totals []int, earlier int, members *roaring.Bitmap) (out []PlannedWave) {
 	plan := &row.Plan
-	var order []api.Selector // the same order of preference as in pickAgents
+	var order []*roaring.Bitmap // the same order of preference as in pickAgents
 	for _, w := range plan.Waves {
 		if len(w.Labels) > 0 {
-			order = append(order, api.Selector{Labels: w.Labels})
+			order = append(order, x.selectAgents(api.Selector{Labels: w.Labels}))
 		}
 	}
 	for _, region := range plan.RegionOrder {
-		order = append(order, api.Selector{Regions: []string{region}})
+		order = append(order, x.selectAgents(api.Selector{Regions: []string{region}}))
 	}
-	order = append(order, api.Selector{All: true})
+	order = append(append(order, row.preferredAgents()...), x.all)
 	reached := roaring.New()
 	taken := roaring.New()
 	released := 0
 	for i, total := range totals {
-		refills := len(plan.Waves) > 0 && total > row.Canaries
+		refills := !row.isFixedWave(total)
 		total -= earlier
 		if i == len(totals)-1 { // the last wave also gets the agents that joined later
 			total = max(total, int(members.GetCardinality()))
@@ -72,7 +72,7 @@ func (x *index) plannedWaves(row *rolloutRow, totals []int, earlier int, members
 			if int(reached.GetCardinality()) <= released {
 				taken = reached.Clone()
 			}
-			reached.Or(roaring.And(members, x.selectAgents(order[0])))
+			reached.Or(roaring.And(members, order[0]))
 		}
 		out = append(out, PlannedWave{total - released, roaring.AndNot(reached, taken), refills})
 		released = total

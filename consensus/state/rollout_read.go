@@ -104,6 +104,9 @@ func (m *Machine) rolloutLocked(id string) (api.Rollout, bool) {
 		}
 	}
 	m.index.showStop(&row, &out)
+	if a := m.index.byID[id]; a != nil {
+		a.showDone(&p, &out)
+	}
 	for _, name := range slices.Sorted(maps.Keys(p.Regions)) {
 		r := p.Regions[name]
 		counts := r.effectiveCounts()

@@ -28,7 +28,7 @@ func TestWhoGoesBackAtOnce(t *testing.T) {
 			var told []uint32
 			for ordinal := range uint32(2) {
 				command := r.Pending(agentName(int(ordinal)), nil, 0)[0]
-				if r.AddCommandTerms(&command); command.Terms.AtOnce {
+				if r.AddCommandTerms(&command, Site{}); command.Terms.AtOnce {
 					told = append(told, ordinal)
 				}
 			}

@@ -12,7 +12,7 @@ const maxProblem = 1024
 
 // EndSoak ends the observation period (soak) of a succeeded command. If Problem is set, the agent counts as failed in
 // its wave. Otherwise the agent counts as succeeded, provided that it has been online for as long as the plan requires.
-// If the agent has already failed its soak, Problem replaces the stored reason.
+// A short turn ends in the same way, but sooner. If the agent has already failed its soak, Problem replaces the stored reason.
 type EndSoak struct {
 	AgentID   string `cbor:"1,keyasint"`
 	CommandID string `cbor:"2,keyasint"`
@@ -42,11 +42,23 @@ func (e EndSoak) end(t *tx) *api.Error {
 		v.Concern = api.ConcernUnwell
 		v.Since = t.now
 		v.Problem = truncate(e.Problem, maxProblem)
+		t.keepFailedVersionAway(c)
 	case !t.now.Before(v.SoakUntil):
-		v.SoakUntil = time.Time{}
+		v.SoakUntil, v.TurnUntil = time.Time{}, time.Time{}
+	case !t.now.Before(v.TurnUntil):
+		v.TurnUntil = time.Time{}
 	}
 	t.putEvidence(c, row)
 	return nil
+}
+
+// keepFailedVersionAway keeps catch-ups from installing a version again on a machine that may undo it after a failed
+// soak. A patch set that a machine has lost never returns by itself anyway.
+func (t *tx) keepFailedVersionAway(c *command) {
+	a := t.machine.index.installAssignmentOf(&c.rollout)
+	if a != nil && !a.isPatchSet() && t.hasNewRules() && a.failed.CheckedAdd(c.ordinal) {
+		t.putAssignment(a)
+	}
 }
 
 // hasOtherProblem reports whether the machine has already become unhealthy in the observation period after the command,

@@ -9,25 +9,30 @@ import (
 	"redflag/api"
 )
 
-// A policy's rollout runs unattended, so it does not halt if its canaries lack a package, are unhealthy or stay
-// offline. Instead, a machine of a later wave goes first as a substitute canary: a stand-in. Stand-ins run one at a
+// The rollout of a patch set does not halt if its canaries lack a package or are unhealthy, nor does that of a policy
+// wait for ever if they stay offline. Instead, a machine of a later wave goes first as a substitute canary: a stand-in. Stand-ins run one at a
 // time, in their own maintenance windows. A canary that has failed or gone silent during its change gets no stand-in.
 
 const (
 	// canaryPatience is how long a wave waits for canaries that are all offline.
 	canaryPatience = 3 * 24 * time.Hour
-	// maxStandIns limits the substitute canaries of a wave in which some machine has already succeeded.
+	// maxStandIns limits the substitute canaries that prove no further version, in a wave in which some machine has already
+	// succeeded. Otherwise a version that all machines keep back would make them install one by one.
 	maxStandIns = 3
 	// listedStandIns is the maximum number of substitute canaries that a rollout lists.
 	listedStandIns = 20
 )
 
 // takesStandIns reports whether a rollout may use machines of later waves as substitute canaries, to test a patch set
-// when the wave's own machines cannot. Only a rollout that a patch policy has created may do so, and only before its
-// last wave.
+// when the wave's own machines cannot. It may only do so before its last wave.
 func (x *index) takesStandIns(a *activeRollout) bool {
+	return a.current != nil && (x.isOfPolicy(a) || (a.row.Plan.Completed && x.patchSetOf(&a.row) != nil))
+}
+
+// isOfPolicy reports whether a patch policy has created a rollout.
+func (x *index) isOfPolicy(a *activeRollout) bool {
 	s := x.patchSetOf(&a.row)
-	return s != nil && a.current != nil && s.approvingPolicy(a.row.ID, a.row.Version) != ""
+	return s != nil && s.approvingPolicy(a.row.ID, a.row.Version) != ""
 }
 
 // standInsOfWave returns the substitute canaries of the current wave.
@@ -44,6 +49,8 @@ func (t *tx) awaitsCanaries(a *activeRollout, p *progressRow) bool {
 		return true
 	case !a.standInsOfWave().IsEmpty():
 		return false
+	case !t.machine.index.isOfPolicy(a):
+		return true
 	case p.CanariesDue.IsZero():
 		p.CanariesDue = t.now.Add(canaryPatience)
 		t.putBytes(position{order: unixNanos(p.CanariesDue), rollout: a.row.ID, whole: true}.key(keyDeadline), nil)
@@ -70,7 +77,7 @@ func (t *tx) keepWaveOpenIfUntested(a *activeRollout, p *progressRow) bool {
 		return true
 	case wave.Succeeded == 0:
 		return t.seekFirstProof(a, p)
-	case p.Wave > 1, wave.Failed > 0, standIns.AndCardinality(a.succeeded) >= maxStandIns:
+	case p.Wave > 1, wave.Failed > 0, !a.row.Plan.Completed && standIns.AndCardinality(a.succeeded) >= maxStandIns:
 		return false
 	}
 	return t.seekFurtherProof(a, p)
@@ -121,7 +128,18 @@ func (t *tx) seekFurtherProof(a *activeRollout, p *progressRow) bool {
 		return true
 	}
 	lacking := slices.DeleteFunc(t.standInCandidates(a, unproved, false), func(l standInCandidate) bool { return l.hindered })
-	return t.addStandIn(a, p, lacking)
+	if !a.row.Plan.Completed {
+		return t.addStandIn(a, p, lacking)
+	}
+	inVain := p.InVain
+	if p.Unproved == len(unproved) {
+		inVain++
+	}
+	if inVain >= maxStandIns || !t.addStandIn(a, p, lacking) {
+		return false
+	}
+	p.Unproved, p.InVain = len(unproved), inVain
+	return true
 }
 
 // addStandIn adds the best machine in lacking to the current wave as a substitute test machine, and reports whether it

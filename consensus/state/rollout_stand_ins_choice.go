@@ -142,7 +142,7 @@ func (x *index) isInBrokenGroup(a *activeRollout, ordinal uint32) bool {
 	if _, down := x.down.rows[a.row.Artifact][ordinal]; down {
 		return true
 	}
-	for group := range x.concurrencyLimitsOf(&a.row, ordinal, "") {
+	for group := range x.concurrencyLimitsOf(&a.row, ordinal, &Site{}) {
 		if len(x.down.inGroup(a.row.Artifact, group)) > 0 {
 			return true
 		}

@@ -14,7 +14,7 @@ import (
 const (
 	// tallyPeriod is how long the results of late machines are counted before the count starts again.
 	tallyPeriod = 7 * 24 * time.Hour
-	// minLateFailures keeps a single broken machine from stopping all others.
+	// minLateFailures keeps a single broken machine from stopping all others, unless the plan tolerates no failure.
 	minLateFailures = 2
 )
 
@@ -29,7 +29,7 @@ type lateTally struct {
 // have failed, it halts all rollouts that carry on the original one. It does nothing if the plan has no failure limit.
 func (t *tx) countLate(c *command, failed bool) {
 	a := t.machine.index.haltableAssignment(&c.rollout)
-	if a == nil || c.rollout.ID == a.row.Rollout || a.row.Plan.MaxFailurePercent == 0 {
+	if a == nil || c.rollout.ID == a.row.Rollout || !a.row.Plan.HasFailureLimit() {
 		return
 	}
 	tally := &a.row.Late
@@ -45,7 +45,7 @@ func (t *tx) countLate(c *command, failed bool) {
 	news := a.lateFailed.CheckedAdd(c.ordinal)
 	bad := int(a.lateFailed.GetCardinality())
 	limit := a.row.Plan.MaxFailurePercent
-	if all := bad + tally.Succeeded; news && bad >= minLateFailures && bad*100 > limit*all {
+	if all := bad + tally.Succeeded; news && (bad >= minLateFailures || limit == 0) && bad*100 > limit*all {
 		t.setAssignmentStop(a, &stopRow{State: api.RolloutHalted, Halt: &haltRow{Cause: haltLate, Agents: bad, Of: all, Percent: limit}})
 	}
 }

@@ -15,6 +15,8 @@ import (
 // machines with the same value of a label. Before it begins, an agent takes a turn in each of its groups, and holds
 // it until it has succeeded and soaked. A machine that fails or is lost meanwhile stops its groups, so that a shop's
 // second till stays up when the first has broken. See rollout_broken.go.
+//
+// The built-in limits are milder; see rollout_turns_short.go.
 
 // maxSite is the largest length of a site's name, in bytes.
 const maxSite = 128
@@ -26,6 +28,20 @@ type Site struct {
 	// Machines lists the agents of a site that has no label. Such a site is named after its network address, so rows
 	// that were stored earlier may use another name for it.
 	Machines []string
+	// Size is the number of the site's machines, or 0 if that is not known.
+	Size int
+	// Voter means that the agent's machine runs a voting node, and that other machines run others. Absent then names a
+	// voting node on another machine that is not up, if there is one.
+	Voter  bool
+	Absent string
+}
+
+// level returns the log level that an entry with the site's facts needs.
+func (s *Site) level() int {
+	if s.Size > 0 || s.Voter {
+		return Level
+	}
+	return Floor
 }
 
 const siteGroup = "site "
@@ -36,6 +52,8 @@ type turn struct {
 	// changing means that the agent has its command. silent means that it has stopped polling.
 	changing, silent bool
 	soaking, lost    bool
+	// settling means that the machine has changed, and its short turn has not ended.
+	settling bool
 }
 
 // updateTurn records whether an agent holds a slot (a turn) under the rollout's concurrency limits. x is the current
@@ -50,6 +68,7 @@ func (a *activeRollout) updateTurn(ordinal uint32, x *executionRow) {
 	delete(a.turns, ordinal)
 	held := turn{groups: x.Groups, changing: x.State == api.StateLeased || x.State == api.StateRunning, silent: x.Evidence.isSilent()}
 	held.soaking = x.Evidence.isSoaking()
+	held.settling = held.soaking && !x.Evidence.TurnUntil.IsZero()
 	held.lost = x.Evidence.Concern == api.ConcernLost
 	held.silent = held.silent && (held.changing || held.soaking)
 	if len(x.Groups) == 0 || (!held.changing && !held.soaking) {
@@ -64,7 +83,7 @@ func (a *activeRollout) updateTurn(ordinal uint32, x *executionRow) {
 // concurrencyLimitsOf returns the groups that an agent belongs to in a rollout, each with the number of machines that
 // may change at a time. A group is a site, or the machines with the same value of a label. An agent with the label
 // "site" always belongs to that site too, whatever the agent reports about its network.
-func (x *index) concurrencyLimitsOf(r *rolloutRow, ordinal uint32, site string) map[string]int {
+func (x *index) concurrencyLimitsOf(r *rolloutRow, ordinal uint32, site *Site) map[string]int {
 	limits := map[string]int{}
 	plan := &r.Plan
 	labels := x.rows[ordinal].Agent.Labels
@@ -74,11 +93,12 @@ func (x *index) concurrencyLimitsOf(r *rolloutRow, ordinal uint32, site string) 
 		}
 	}
 	if plan.PerSite > 0 {
-		limits[siteGroup+truncate(site, maxSite)] = plan.PerSite
+		limits[siteGroup+truncate(site.Name, maxSite)] = plan.PerSite
 		if label, ok := labels["site"]; ok {
 			limits[siteGroup+label] = plan.PerSite
 		}
 	}
+	x.addBuiltInLimits(limits, r, ordinal, site)
 	return limits
 }
 
@@ -89,16 +109,22 @@ func (x *index) waitForTurn(c candidate) (why api.Wait) {
 	switch {
 	case c.site == nil || !a.row.hasConcurrencyLimit() || a.turns[c.ordinal].changing:
 		return why
-	case a.row.Plan.PerSite > 0 && c.site.Name == "":
+	case a.row.awaitsSite(c.site):
 		return waits.Because(waits.Turn, "its site is not known yet")
 	}
-	limits := x.concurrencyLimitsOf(&a.row, c.ordinal, c.site.Name)
+	limits := x.concurrencyLimitsOf(&a.row, c.ordinal, c.site)
 	for _, group := range slices.Sorted(maps.Keys(limits)) {
 		var neighbours []uint32
 		if group == siteGroup+c.site.Name {
 			neighbours = x.ordinalsOf(c.site.Machines)
 		}
 		switch in := x.inspectGroup(a, c.ordinal, group, neighbours); {
+		case a.row.hasShortTurns(group):
+			short := x.waitForShortTurn(c, group, in, limits[group])
+			if short.Code == waits.Broken {
+				return short
+			}
+			why = cmp.Or(why, short)
 		case len(in.broken) > 0:
 			return waitBehindBroken(a, group, in.broken)
 		case len(in.silent) > 0:
@@ -111,7 +137,12 @@ func (x *index) waitForTurn(c candidate) (why api.Wait) {
 }
 
 func (r *rolloutRow) hasConcurrencyLimit() bool {
-	return r.Plan.TakesTurns() && r.Kind.ChangesMachine()
+	return (r.Plan.TakesTurns() || r.Plan.Completed) && r.Kind.ChangesMachine()
+}
+
+// awaitsSite reports whether a rollout limits sites, and the node has not put an agent into one yet.
+func (r *rolloutRow) awaitsSite(site *Site) bool {
+	return site.Name == "" && (r.Plan.PerSite > 0 || r.Plan.HalfSite)
 }
 
 // waitBehindMachine returns a reason to wait that names another machine of the same group, and what it is doing.
@@ -139,13 +170,14 @@ type groupState struct {
 // are broken, have stopped polling, or are busy with a change. neighbours lists further machines of the same site.
 //
 // A machine that is being changed is busy for all rollouts. A machine that is being observed after a change (soaking)
-// is busy only for rollouts of the same version. An agent that is itself broken does not wait for other broken
+// is busy only for rollouts of the same version or, if turns are short, until its turn has ended. An agent that is itself broken does not wait for other broken
 // machines. A rollback waits for a broken machine only if the rollback is meant to repair that machine, or if a
 // rollback broke it.
 func (x *index) inspectGroup(a *activeRollout, ordinal uint32, group string, neighbours []uint32) groupState {
 	in := groupState{broken: map[string]string{}, busy: map[string]bool{}}
 	artifact := a.row.Artifact
 	repairs := x.needsRepair(a, ordinal)
+	short := a.row.hasShortTurns(group)
 	inGroup := func(groups []string) bool {
 		return slices.ContainsFunc(groups, func(g string) bool {
 			return g == group || (len(neighbours) > 0 && strings.HasPrefix(g, siteGroup))
@@ -162,7 +194,7 @@ func (x *index) inspectGroup(a *activeRollout, ordinal uint32, group string, nei
 		}
 	}
 	for _, r := range x.active {
-		soaks := r.row.hasSameKindAndVersion(&a.row) && r.row.closedAt().IsZero()
+		soaks := (short || r.row.hasSameKindAndVersion(&a.row)) && r.row.closedAt().IsZero()
 		for _, other := range slices.Concat(r.holders[group], neighbours) {
 			switch held, id := r.turns[other], x.agents[other].id; {
 			case other == ordinal || !inGroup(held.groups):
@@ -173,7 +205,7 @@ func (x *index) inspectGroup(a *activeRollout, ordinal uint32, group string, nei
 			case held.lost || (!held.changing && !soaks):
 			case held.silent:
 				in.silent = append(in.silent, id)
-			default:
+			case held.changing || held.settling || !short:
 				in.busy[id] = true
 			}
 		}
@@ -196,7 +228,7 @@ func (r *rolloutRow) hasSameKindAndVersion(o *rolloutRow) bool {
 
 // takeTurn records in row that an agent occupies a slot under the rollout's concurrency limit, in its site and in each
 // of its label groups. It does nothing if the rollout has no such limit.
-func (t *tx) takeTurn(c *command, row *executionRow, site string) {
+func (t *tx) takeTurn(c *command, row *executionRow, site *Site) {
 	if len(row.Groups) == 0 && c.rollout.hasConcurrencyLimit() {
 		row.Groups = slices.Sorted(maps.Keys(t.machine.index.concurrencyLimitsOf(&c.rollout, c.ordinal, site)))
 	}

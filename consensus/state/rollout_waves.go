@@ -41,7 +41,12 @@ func waveTotals(row *rolloutRow) []int {
 // hasFixedWave reports whether the members of the open wave are given by a label or a region,
 // so that no others can take their place.
 func (a *activeRollout) hasFixedWave() bool {
-	return len(a.row.Plan.Waves) == 0 || a.waves[a.wave-1] <= a.row.Canaries
+	return a.row.isFixedWave(a.waves[a.wave-1])
+}
+
+// isFixedWave is hasFixedWave for the wave at whose end total agents are released.
+func (r *rolloutRow) isFixedWave(total int) bool {
+	return len(r.Plan.Waves) == 0 || (total <= r.Canaries && !r.Plan.DefaultWaves)
 }
 
 // regionSteps returns, for each region in the plan's order, the number of members in that region and all earlier ones.
@@ -120,11 +125,29 @@ func (t *tx) membersOfWave(a *activeRollout, p *progressRow) *roaring.Bitmap {
 		return roaring.AndNot(next, early)
 	}
 	n := a.countVacancies(p)
-	next := t.pickAgents(a, roaring.AndNot(a.waiting, a.offline), n)
+	next := t.pickAgents(a, t.candidatesForWave(a), n)
 	if missing := n - int(next.GetCardinality()); missing > 0 { // offline agents come last, because they cannot show whether the version works
 		next.Or(t.pickAgents(a, roaring.AndNot(a.waiting, next), missing))
 	}
 	return next
+}
+
+// candidatesForWave returns the online agents that wait for a wave. If one of them is to test a patch set in a default plan,
+// these are only the agents that would install some of the set, provided that there are any.
+func (t *tx) candidatesForWave(a *activeRollout) *roaring.Bitmap {
+	online := roaring.AndNot(a.waiting, a.offline)
+	s := t.machine.index.patchSetOf(&a.row)
+	if s == nil || !a.row.Plan.DefaultWaves || a.wave > 1 || a.row.Canaries > 0 {
+		return online
+	}
+	lacking := roaring.New()
+	for _, l := range t.standInCandidates(a, s.unprovedVersions(nil), false) {
+		setMembership(lacking, l.ordinal, !l.offline)
+	}
+	if lacking.IsEmpty() {
+		return online
+	}
+	return lacking
 }
 
 // releaseEarly adds an agent of a later wave to the current wave, and treats the agent as online. If the agent is still
@@ -182,7 +205,7 @@ func (t *tx) putReleased(a *activeRollout) {
 }
 
 // pickAgents chooses up to n agents for a wave. It prefers agents with the labels of the plan's waves, then broken
-// machines (unless the wave has fixed members), then regions in the plan's order. Ties are broken by a hash of the
+// machines (unless the wave has fixed members), then regions in the plan's order, then those whose windows open first. Ties are broken by a hash of the
 // rollout's ID, so that the same machine does not always go first.
 func (t *tx) pickAgents(a *activeRollout, from *roaring.Bitmap, n int) *roaring.Bitmap {
 	x := t.machine.index
@@ -211,6 +234,10 @@ func (t *tx) pickAgents(a *activeRollout, from *roaring.Bitmap, n int) *roaring.
 			take(roaring.And(rest, agents))
 			rest.AndNot(agents)
 		}
+	}
+	for _, soonest := range a.row.preferredAgents() {
+		take(roaring.And(rest, soonest))
+		rest.AndNot(soonest)
 	}
 	take(rest)
 	return out
@@ -283,7 +310,7 @@ func (t *tx) evaluateWave(a *activeRollout, p *progressRow) bool {
 	wave := p.waveCounts()
 	good := wave.Succeeded
 	bad := wave.Failed
-	if limit := plan.MaxFailurePercent; limit > 0 {
+	if limit := plan.MaxFailurePercent; plan.HasFailureLimit() {
 		certain := bad*100 > limit*p.Size
 		tried := good + bad + p.Evidence.Soaking
 		likely := tried >= min(minSample, p.Size) && bad*100 > limit*tried
@@ -300,15 +327,15 @@ func (t *tx) evaluateWave(a *activeRollout, p *progressRow) bool {
 	} else if p.Offline > 0 && t.awaitsCanaries(a, p) {
 		return false // all agents of the wave are offline, so none has tested the version yet
 	}
-	ofPolicy := t.machine.index.takesStandIns(a)
-	if !ofPolicy && a.isWaveUnproven(p) {
+	takesStandIns := t.machine.index.takesStandIns(a)
+	if !takesStandIns && a.isWaveUnproven(p) {
 		return t.refillUnprovenWave(a, p)
 	}
 	ended := func() bool { return p.Evidence.Soaking == 0 && a.hasNoWorkingAgents() }
-	enough := good > 0 && good*100 >= plan.SuccessNeeded()*p.Size
+	enough := good > 0 && good*100 >= plan.SuccessNeededIn(p.Wave)*p.Size
 	accepted := p.Accepted == p.Wave && bad == 0 && ended()
 	if p.Size == 0 || enough || accepted {
-		if ofPolicy && t.keepWaveOpenIfUntested(a, p) {
+		if takesStandIns && t.keepWaveOpenIfUntested(a, p) {
 			return false
 		}
 		size := p.Size
@@ -323,7 +350,7 @@ func (t *tx) evaluateWave(a *activeRollout, p *progressRow) bool {
 		return true
 	}
 	if ended() {
-		t.haltRollout(a, haltRow{Cause: haltUnsuccessful, Wave: p.Wave, Agents: good, Of: p.Size, Percent: plan.SuccessNeeded()})
+		t.haltRollout(a, haltRow{Cause: haltUnsuccessful, Wave: p.Wave, Agents: good, Of: p.Size, Percent: plan.SuccessNeededIn(p.Wave)})
 	}
 	return false
 }

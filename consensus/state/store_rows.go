@@ -131,6 +131,9 @@ type rolloutRow struct {
 	Assigns bool `cbor:"27,keyasint,omitempty"`
 	// OnlyNewer is copied to each command; see api.Command.
 	OnlyNewer bool `cbor:"28,keyasint,omitempty"`
+	// Asked is the plan before the defaults were filled in, if they were. Preferred is that of CreateRollout.
+	Asked     *api.Plan `cbor:"29,keyasint,omitempty"`
+	Preferred [][]byte  `cbor:"30,keyasint,omitempty"`
 	// UrgentWithin is the scope of the creator of an urgent rollout. Wider freezes hold the rollout back.
 	UrgentWithin *api.Selector `cbor:"40,keyasint,omitempty"`
 }
@@ -198,6 +201,10 @@ type progressRow struct {
 	// rollout_stand_ins.go.
 	StandIns    []uint32  `cbor:"22,keyasint,omitempty"`
 	CanariesDue time.Time `cbor:"23,keyasint,omitzero"`
+	// Unproved is the number of package versions that were left to prove when the last stand-in was added for them.
+	// InVain counts the stand-ins that have proved none.
+	Unproved int `cbor:"24,keyasint,omitempty"`
+	InVain   int `cbor:"25,keyasint,omitempty"`
 }
 
 // waveCounts returns the progress of the open wave.

@@ -72,7 +72,7 @@ func (l *leaver) holdings() api.RevokeOperatorResponse {
 func (l *leaver) rolloutsLeft() []string {
 	var unfinished, assigned []string
 	for _, r := range l.state.Rollouts() {
-		if l.is(r.CreatedBy) && !r.State.Ended() {
+		if l.is(r.CreatedBy) && !r.IsOver() {
 			unfinished = append(unfinished, r.ID)
 		}
 	}

@@ -125,7 +125,7 @@ func (r *failedRollout) setbackOf(st *state.Machine, c *api.Command) *setback {
 // addLost adds the machines that have not come back from their change. A rollout that has ended no longer follows them.
 func (r *failedRollout) addLost(st *state.Machine, found map[string]*setback) {
 	for _, concern := range r.Concerns {
-		if concern.Kind != api.ConcernLost || r.State.Ended() {
+		if concern.Kind != api.ConcernLost || r.IsOver() {
 			continue
 		}
 		if c, ok := st.Command(api.CommandID(r.ID, concern.AgentID)); ok {

@@ -115,7 +115,7 @@ func faultIn(st *state.Machine, rolloutID, agent string) (_ fault, found bool) {
 		f.fate = cmp.Or(ownRepair(concern.Problem), fateBroken)
 	case concern.Kind == api.ConcernLost:
 		f.what = "no report since the update began"
-		if !r.State.Ended() { // a rollout that has ended no longer follows its machines
+		if !r.IsOver() { // a rollout that has ended no longer follows its machines
 			f.fate = fateSilent
 		}
 	case !c.State.Failed():

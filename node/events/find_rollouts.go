@@ -71,7 +71,7 @@ func (w *rolloutWatch) noteActivity(st *state.Machine, seen observations, now ti
 	}
 	maps.DeleteFunc(w.activities, func(id string, _ activity) bool {
 		r, ok := st.Rollout(id)
-		return !ok || r.State.Ended()
+		return !ok || r.IsOver()
 	})
 }
 
@@ -159,7 +159,7 @@ func findHarm(st *state.Machine, r *api.Rollout, now time.Time) (state.Finding, 
 		return state.Finding{}, false
 	}
 	last, _ := st.LastEvent(state.EventKey{Kind: api.EventRolloutHarmed, Subject: r.ID})
-	if r.State.Ended() && !IsUnresolved(st, api.EventRolloutHarmed, r.ID) && (last.ResolvedBy != "" || now.Sub(r.MovedAt) > recent) {
+	if r.IsOver() && !IsUnresolved(st, api.EventRolloutHarmed, r.ID) && (last.ResolvedBy != "" || now.Sub(r.MovedAt) > recent) {
 		return state.Finding{}, false
 	}
 	f := ofRollout(api.EventRolloutHarmed, api.SeverityCritical, r, max(len(ids), r.Lost+r.Unwell), r.Released)

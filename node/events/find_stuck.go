@@ -131,7 +131,7 @@ func (w *stuckWatch) find(st *state.Machine, all []api.Rollout, now time.Time) (
 	for i := range all {
 		r := &all[i]
 		cause := w.causeOf(st, r, all)
-		if agents := missing[r.ID]; agents != nil && !r.State.Ended() {
+		if agents := missing[r.ID]; agents != nil && !r.IsOver() {
 			out = append(out, ofMissedWindows(r, agents))
 		}
 		if cause == "" {

@@ -109,7 +109,7 @@ func (ev *Events) narrowToRollout(v *view.View, own *state.Event, count int) boo
 		return own.Count > 0
 	case own.Kind == api.EventRolloutWaiting:
 		own.Count, own.Of = min(count, r.Agents), r.Agents
-		return r.State != api.RolloutDone
+		return r.State != api.RolloutDone || r.GoesOn()
 	}
 	own.Count, own.Of = r.Failures(), Finished(&r)
 	return own.Count > 0 || own.Kind == api.EventRolloutHalted

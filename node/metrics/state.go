@@ -163,7 +163,7 @@ func (c stateCollector) collectQueue(g gauges) {
 	counts := map[api.State]int{}
 	var oldest time.Time
 	for _, r := range c.Replica.State().Rollouts() {
-		if r.State != api.RolloutRunning {
+		if !r.GoesOn() {
 			continue
 		}
 		for s, c := range r.Counts {

@@ -75,7 +75,7 @@ func (p *Store) requested(now time.Time) map[string]bool {
 func (p *Store) neededNow(now time.Time) map[string]bool {
 	running := map[string]bool{}
 	for _, r := range p.replica.State().Rollouts() {
-		if !r.State.Ended() && r.Artifact != "" {
+		if !r.IsOver() && r.Artifact != "" {
 			running[api.TargetPath(r.Artifact, r.Version)] = true
 		}
 	}

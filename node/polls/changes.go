@@ -19,11 +19,15 @@ const maxChanges = 8
 // turnSite returns the site in which an agent takes turns: that of package sites, or where that knows no network,
 // the address that it polls from.
 func (pl *Polls) turnSite(agent *api.Agent, addr string) state.Site {
-	if site, located := pl.sites.ForTurns(agent); located {
-		return site
+	site, located := pl.sites.ForTurns(agent)
+	if !located {
+		host, _, _ := net.SplitHostPort(addr)
+		site = state.Site{Name: cmp.Or(agent.Labels[sites.Label], peers.SiteOf(addr), host)}
 	}
-	host, _, _ := net.SplitHostPort(addr)
-	return state.Site{Name: cmp.Or(agent.Labels[sites.Label], peers.SiteOf(addr), host)}
+	if pl.replica.State().Level() <= state.Floor { // the entries of that level have only the name
+		return state.Site{Name: site.Name, Machines: site.Machines}
+	}
+	return site
 }
 
 // takeChanges replicates the announcements of an agent, and tells it which commands may proceed, must
@@ -43,7 +47,10 @@ func (pl *Polls) takeChanges(ctx context.Context, g *gate, site state.Site, prog
 		change, reason := s.AnswerAnnouncement(p.Change)
 		if change != nil && budget > 0 {
 			budget--
-			entry := state.AnnounceChange{AgentID: g.seen.AgentID, CommandID: p.CommandID, Phase: change.Phase, Asks: change.Asks, Site: site.Name}
+			entry := state.AnnounceChange{
+				AgentID: g.seen.AgentID, CommandID: p.CommandID, Phase: change.Phase, Asks: change.Asks,
+				Site: site.Name, SiteSize: site.Size, Voter: site.Voter,
+			}
 			res, err := pl.replica.Cluster.Propose(ctx, state.TypeAnnounceChange, entry)
 			if err != nil {
 				return false, err

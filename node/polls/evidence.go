@@ -10,6 +10,7 @@ import (
 	"redflag/internal/base/telemetry"
 	"redflag/internal/base/text"
 	"redflag/internal/wire/ownversion"
+	"redflag/internal/wire/protocol"
 	"redflag/node/presence"
 )
 
@@ -69,6 +70,27 @@ func (pl *Polls) takeRepairs(ctx context.Context, agentID string, reports []api.
 	return nil
 }
 
+// followBreakages records that a broken machine works again. Until then it asks the agent, in resp, if others may be
+// waiting for the machine's turn.
+func (pl *Polls) followBreakages(ctx context.Context, seen *api.Presence, reports []api.SoakReport, resp *api.PollResponse) error {
+	if seen.Protocol < protocol.Repairs {
+		return nil
+	}
+	for _, b := range pl.replica.State().Breakages(seen.AgentID) {
+		works := func(r api.SoakReport) bool { return r.CommandID == b.CommandID && (r.Repaired || r.Problem == "") }
+		switch {
+		case slices.ContainsFunc(reports, works):
+			if _, err := pl.replica.Cluster.Propose(ctx, state.TypeNoteRepair, state.NoteRepair{AgentID: seen.AgentID, CommandID: b.CommandID}); err != nil {
+				return err
+			}
+			pl.log.Info("broken machine works again", telemetry.KeyAgent, seen.AgentID, telemetry.KeyCommand, b.CommandID)
+		case b.KeepsTurn && !slices.Contains(resp.Soak, b.CommandID):
+			resp.Soak = append(resp.Soak, b.CommandID)
+		}
+	}
+	return nil
+}
+
 func endSoak(agentID, commandID, problem string) state.EndSoak {
 	return state.EndSoak{AgentID: agentID, CommandID: commandID, Problem: text.Head(text.OneLine(problem), maxProblem)}
 }
@@ -80,17 +102,14 @@ func judge(soak *state.Soak, seen *api.Presence, reports []api.SoakReport) (prob
 	has := func(in api.Installed) bool { return in.Name == c.Artifact && in.Version == c.Version }
 	installs := (c.Kind == api.KindInstall || c.Kind == api.KindUpdateAgent) && c.Artifact != api.PatchesArtifact // patch sets add up
 	spared := c.OnlyNewer && ownversion.AgentAtLeast(seen.Version, c.Version)
+	i := slices.IndexFunc(reports, func(r api.SoakReport) bool { return r.CommandID == c.ID })
 	switch {
+	case soak.Checked && i >= 0 && reports[i].Problem != "": // it may explain why the version is gone
+		return reports[i].Problem, true
 	case presence.RestartsInALoop(seen) && seen.Process.Since.After(c.EndedAt):
 		return "the agent restarts in a loop", true
 	case installs && !spared && !slices.ContainsFunc(seen.Installed, has):
 		return "the machine no longer has " + c.Artifact + " " + c.Version, true
-	case !soak.Checked:
-		return "", true
 	}
-	i := slices.IndexFunc(reports, func(r api.SoakReport) bool { return r.CommandID == c.ID })
-	if i < 0 {
-		return "", false
-	}
-	return reports[i].Problem, true
+	return "", !soak.Checked || i >= 0
 }

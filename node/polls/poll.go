@@ -192,6 +192,9 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	if err != nil {
 		return nil, err
 	}
+	if err := pl.followBreakages(ctx, seen, req.Soaks, &resp); err != nil {
+		return nil, err
+	}
 	pl.converge(ctx, seen, true)
 	due, waiting := pl.replica.State().DueCommands(id.ID, req.Held, seen.LastPoll, g.closed, maxCommands)
 	if !announces {
@@ -211,7 +214,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	if err := pl.makeWay(ctx, seen); err != nil {
 		return nil, err
 	}
-	if err := pl.lease(ctx, state.Lease{AgentID: id.ID, Announces: announces, Site: site.Name, Early: g.early}, due, &resp); err != nil {
+	if err := pl.lease(ctx, state.Lease{AgentID: id.ID, Announces: announces, Early: g.early}, site, due, &resp); err != nil {
 		return nil, err
 	}
 	g.mustAsk(resp.Commands)
@@ -393,13 +396,13 @@ func (pl *Polls) logReport(ctx context.Context, agentID string, rep *api.Report,
 
 // lease leases commands to the agent and adds them to the response. It omits a command if its
 // lease was not committed.
-func (pl *Polls) lease(ctx context.Context, lease state.Lease, pending []api.Command, resp *api.PollResponse) error {
+func (pl *Polls) lease(ctx context.Context, lease state.Lease, site state.Site, pending []api.Command, resp *api.PollResponse) error {
 	if len(pending) == 0 {
 		return nil
 	}
 	lease.NodeID, lease.Duration = pl.replica.ID, leaseTime
-	if lease.Announces {
-		lease.Site = "" // the lease takes no turn
+	if !lease.Announces { // otherwise the lease takes no turn
+		lease.Site, lease.SiteSize, lease.Voter = site.Name, site.Size, site.Voter
 	}
 	for _, c := range pending {
 		lease.CommandIDs = append(lease.CommandIDs, c.ID)
@@ -415,7 +418,7 @@ func (pl *Polls) lease(ctx context.Context, lease state.Lease, pending []api.Com
 		if c, ok := pl.replica.State().Command(id); ok {
 			c.Windows = pending[i].Windows // from the gate
 			if lease.Announces {
-				pl.replica.State().AddCommandTerms(&c)
+				pl.replica.State().AddCommandTerms(&c, site)
 			}
 			resp.Commands = append(resp.Commands, c)
 			if pl.log.IsDebug() {

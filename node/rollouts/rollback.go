@@ -59,7 +59,7 @@ func (ro *Rollouts) RollBack(r *http.Request, req api.RollbackRequest) (any, err
 		}
 	}
 	others := ro.replica.State().OthersOfVersion(of.ID, access.OperatorOf(ctx).Scope)
-	if !entry.OnlySelected && !of.State.Ended() {
+	if !entry.OnlySelected && !of.IsOver() {
 		if _, err := ro.replica.Propose(ctx, state.TypeCancelRollout, state.CancelRollout{ID: of.ID}); err != nil {
 			return nil, err
 		}
@@ -70,7 +70,7 @@ func (ro *Rollouts) RollBack(r *http.Request, req api.RollbackRequest) (any, err
 	if entry.Members, err = state.EncodeAgents(found.Holders); err != nil {
 		return nil, err
 	}
-	warnings := append(ro.foresee(entry, found.Holders, time.Now()), withoutFailureLimit(entry)...)
+	warnings := ro.foresee(ro.completed(ctx, entry, found.Holders), found.Holders, time.Now())
 	warnings = append(warnings, ro.rollbackWaits(ctx, &entry, found.Holders)...)
 	if !found.covered.IsEmpty() {
 		warnings = append(warnings, ro.keepTheSet(of, found))
@@ -253,7 +253,7 @@ func (ro *Rollouts) abortedToo(ctx context.Context, of api.Rollout, before []str
 func (ro *Rollouts) stillInstalling(ctx context.Context, of api.Rollout, verb string) (warnings []string) {
 	st, v := ro.replica.State(), view.Of(ctx, ro.replica)
 	for _, r := range st.Rollouts() {
-		goesOn := r.State == api.RolloutRunning || (verb == "abort" && !r.State.Ended())
+		goesOn := r.GoesOn() || (verb == "abort" && !r.State.Ended())
 		assigns := r.State == api.RolloutDone && st.StillAssigns(r.ID)
 		same := state.CanRollBack(r.Kind) && of.Kind == r.Kind && r.Artifact == of.Artifact && r.Version == of.Version
 		if same && r.ID != of.ID && r.FollowUpOf == "" && (goesOn || assigns) && len(warnings) < maxWarnings && v.Narrow(&r) {

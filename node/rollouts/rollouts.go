@@ -27,11 +27,8 @@ type Rollouts struct {
 	// DataCaps reports whether a new rollout downloads to a site with an allowance, and warns about the sites that
 	// cannot afford it. Set it before the first request.
 	DataCaps func(context.Context, api.CreateRolloutRequest) (limited bool, warnings []string)
-	// PatchSet reads an approved set, and Installed calls each with the packages of the selected machines. Set them
+	// Sites returns a function that names the site of an agent, and Reboots is that of package metadata. Set them
 	// before the first request too.
-	PatchSet  func(api.Artifact) (*api.PatchSet, error)
-	Installed func(selected func(agent string) bool, each func(*api.Package))
-	// Sites returns a function that names the site of an agent, and Restarts is that of package metadata. Set them too.
 	Sites   func(*view.View) func(agent string) string
 	Reboots func(kind api.Kind, artifact, version string) api.RebootPolicy
 	// IsDeb is that of package metadata, or nil.
@@ -117,8 +114,9 @@ func (ro *Rollouts) Create(r *http.Request, req api.CreateRolloutRequest) (any, 
 	warnings := ro.planForDataCaps(r.Context(), entry)
 	members, ofSet := ro.membersOf(r.Context(), &entry)
 	warnings = append(warnings, ofSet...)
-	warnings = append(warnings, ro.foresee(entry, members, time.Now())...)
-	warnings = append(warnings, withoutFailureLimit(entry)...)
+	planned := ro.completed(r.Context(), entry, members)
+	entry.Preferred = planned.Preferred
+	warnings = append(warnings, ro.foresee(planned, members, time.Now())...)
 	warnings = append(warnings, ro.rollbackWaits(r.Context(), &entry, members)...)
 	created, err := ro.addRollout(r.Context(), entry)
 	if err == nil {
@@ -130,6 +128,7 @@ func (ro *Rollouts) Create(r *http.Request, req api.CreateRolloutRequest) (any, 
 // addRollout proposes a rollout. It replaces zero values in the plan by the defaults, so that
 // nodes of other versions apply the same entry with the same result.
 func (ro *Rollouts) addRollout(ctx context.Context, entry state.CreateRollout) (api.Rollout, error) {
+	entry = entry.WithDefaults(ro.replica.State().Level())
 	plan := entry.Plan
 	if entry.RetryOf != "" && len(plan.Windows) > 0 && waits.NextOpening(waits.InZone(plan.Windows, "Etc/GMT+12"), time.Now()).IsZero() {
 		return api.Rollout{}, api.Errorf(api.CodeConflict, "a retry keeps the window of its rollout, and that has passed").

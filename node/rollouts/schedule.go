@@ -63,7 +63,7 @@ func newSchedule(plan *api.Plan, waves []state.PlannedWave, calendars []*calenda
 		if i == len(waves)-1 {
 			break
 		}
-		enough, ok := reached(openings, (wave.Size*plan.SuccessNeeded()+99)/100)
+		enough, ok := reached(openings, (wave.Size*plan.SuccessNeededIn(i+1)+99)/100)
 		if !ok {
 			s.blocked = i + 1
 			break

@@ -179,7 +179,7 @@ func (f *forecast) dependsOn(m member, code api.WaitCode) (words string) {
 	add("hold", code == waits.Hold || m.Held)
 	add("link", !m.Online || code == waits.NoNode || code == waits.Busy)
 	add("setting", f.calendars.of[m.ordinal] != nil && !f.calendars.of[m.ordinal].expires.IsZero())
-	add("turn", f.Plan.TakesTurns() && !f.Rebooting.Contains(m.ordinal))
+	add("turn", f.Plan.HasOwnTurns() && !f.Rebooting.Contains(m.ordinal))
 	add("wave", !f.Released.Contains(m.ordinal))
 	return words
 }

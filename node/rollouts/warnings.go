@@ -19,11 +19,8 @@ import (
 	"redflag/trust"
 )
 
-// A warning names its first machines, and its first packages.
-const (
-	namedMachines = 3
-	namedPackages = 10
-)
+// namedMachines is the number of machines that a warning names.
+const namedMachines = 3
 
 // Preview adds to the price of a valid request the times of its waves and the warnings that Create would give, or returns
 // its refusal. limited says whether the rollout downloads to a site with an allowance.
@@ -37,16 +34,17 @@ func (ro *Rollouts) Preview(ctx context.Context, req api.CreateRolloutRequest, l
 	}
 	members, ofSet := ro.membersOf(ctx, &e)
 	estimate.Warnings = append(estimate.Warnings, ofSet...)
-	waves, err := ro.replica.State().PlannedWaves(e.Plan, members)
-	if err != nil || members.IsEmpty() {
-		return err
-	}
 	if e.Renews = state.MayRenew(e); limited {
 		awaitDataCap(e.Plan)
 	}
+	e = ro.completed(ctx, e, members)
+	waves, err := ro.replica.State().PlannedWaves(e.Plan, members, e.Preferred...)
+	if err != nil || members.IsEmpty() {
+		return err
+	}
+	estimate.Plan = e.Plan
 	now := time.Now()
 	estimate.Warnings = append(estimate.Warnings, ro.foresee(e, members, now)...)
-	estimate.Warnings = append(estimate.Warnings, withoutFailureLimit(e)...)
 	estimate.Warnings = append(estimate.Warnings, ro.rollbackWaits(ctx, &e, members)...)
 	calendars := calendarsOfNew(ro.replica.State(), &e, members, ro.survey(ctx).sighting)
 	estimate.Waves, estimate.End = forecastOfPlan(e.Plan, waves, calendars, now)
@@ -57,7 +55,7 @@ func (ro *Rollouts) Preview(ctx context.Context, req api.CreateRolloutRequest, l
 // may be about to change a setting or a label, and scripts must go on.
 func (ro *Rollouts) foresee(e state.CreateRollout, members *roaring.Bitmap, now time.Time) []string {
 	st := ro.replica.State()
-	waves, err := st.PlannedWaves(e.Plan, members)
+	waves, err := st.PlannedWaves(e.Plan, members, e.Preferred...)
 	if err != nil || members.IsEmpty() { // the state machine says why
 		return nil
 	}
@@ -67,8 +65,7 @@ func (ro *Rollouts) foresee(e state.CreateRollout, members *roaring.Bitmap, now 
 	}
 	s := newSchedule(e.Plan, waves, calendarsOfNew(st, &e, members, unseen).all, now, deadline)
 	warnings := []string{
-		ro.neverOpen(s), ro.tooLate(&e, s, len(waves), now), ro.lowersAssignment(&e, members), ro.unproven(&e, waves, members),
-		ro.tooOld(e.Kind, members),
+		ro.neverOpen(s), ro.tooLate(&e, s, len(waves), now), ro.lowersAssignment(&e, members), ro.tooOld(e.Kind, members),
 	}
 	warnings = append(warnings, ro.emptyWaves(e.Plan, members)...)
 	warnings = append(warnings, waits.Warnings(slices.Concat(e.Plan.Windows, e.Plan.FetchWindows), api.Settings{}, now)...)
@@ -87,19 +84,11 @@ func (ro *Rollouts) tooOld(kind api.Kind, members *roaring.Bitmap) string {
 	return "the agent is too old on " + ro.machines(outdated) + ", so the rollout waits there, and its later waves wait too; update it: redflag agents update"
 }
 
-// withoutFailureLimit warns of waves that no number of failures halts. The node cannot add the CLI's default: the plan
-// is signed, and clients leave the limit out when they mean "none".
-func withoutFailureLimit(e state.CreateRollout) []string {
-	inWaves := len(e.Plan.Waves)+len(e.Plan.RegionOrder) > 0
-	if !inWaves || e.Plan.MaxFailurePercent > 0 || !e.Kind.ChangesMachine() {
-		return nil
-	}
-	return []string{"the waves have no failure limit, so the last wave and later machines go on however many fail; " +
-		"set plan.max_failure_percent (--max-failure-ratio) to 10 as the CLI does, or to 100 if you want no limit"}
-}
-
 // emptyWaves warns of each wave that the rollout leaves out, because earlier waves have reached its total.
 func (ro *Rollouts) emptyWaves(plan *api.Plan, members *roaring.Bitmap) (warnings []string) {
+	if plan.DefaultWaves {
+		return nil
+	}
 	labelled, earlier, all := roaring.New(), 0, int(members.GetCardinality())
 	for _, w := range plan.Waves {
 		total := w.Size(all)
@@ -223,57 +212,6 @@ func (ro *Rollouts) withoutLabel(key string, members *roaring.Bitmap) string {
 	}
 	return fmt.Sprintf("--per-label %s does not limit %s without that label; to add it: redflag agents label %s %[1]s=VALUE",
 		key, ro.machines(lacking), ro.names(lacking)[0])
-}
-
-// unproven names the packages of a patch set that only machines after a first wave of canaries have. A package that
-// no member has yet, such as a new kernel, comes with the update of another.
-func (ro *Rollouts) unproven(e *state.CreateRollout, waves []state.PlannedWave, members *roaring.Bitmap) string {
-	if e.Kind != api.KindInstall || e.Artifact != api.PatchesArtifact || !e.Plan.HasLabelWaves() || len(waves) < 2 {
-		return ""
-	}
-	artifact, _ := ro.replica.State().Artifact(e.Artifact, e.Version)
-	set, err := ro.PatchSet(artifact)
-	if err != nil {
-		return "whether the first wave has the packages of the set is not known: " + err.Error()
-	}
-	untried, canaries := map[string]bool{}, waves[0].Candidates
-	for _, p := range set.Packages {
-		untried[p.Name] = true
-	}
-	if !ro.eachPackage(canaries, func(name string) { delete(untried, name) }) {
-		return fmt.Sprintf("whether the first wave can prove the set is not known: there is no list of packages for its %s; "+
-			"to get one: redflag patches scan --to %s", ro.machines(canaries), e.Plan.Waves[0])
-	}
-	var names []string
-	if len(untried) > 0 {
-		ro.eachPackage(roaring.AndNot(members, canaries), func(name string) {
-			if untried[name] {
-				names = append(names, name)
-				delete(untried, name)
-			}
-		})
-	}
-	if len(names) == 0 {
-		return ""
-	}
-	slices.Sort(names)
-	return fmt.Sprintf("the first wave, with %s, does not have %s of the set that later machines have (%s), so it cannot test the whole set; give %s to a machine that has more",
-		ro.machines(canaries), text.Counted(len(names), "package"), text.Some(names, len(names), namedPackages), e.Plan.Waves[0])
-}
-
-// eachPackage calls f with the names of the system packages that some machines have, and reports whether there are any.
-func (ro *Rollouts) eachPackage(machines *roaring.Bitmap, f func(name string)) (found bool) {
-	ids := map[string]bool{}
-	for _, agent := range ro.replica.State().AgentsOf(machines) {
-		ids[agent.ID] = true
-	}
-	ro.Installed(func(id string) bool { return ids[id] }, func(p *api.Package) {
-		if p.Kind != api.PackageImage && p.Kind != api.PackagePayload && p.Kind != api.PackageSource {
-			found = true
-			f(p.Name)
-		}
-	})
-	return found
 }
 
 // machines renders a set of machines: "5 machines (a, b, c and 2 more)".

@@ -24,7 +24,7 @@ func (s *Sites) ForTurns(agent *api.Agent) (site state.Site, located bool) {
 	if st := l.sites[m.site]; st.host().label() != st.name && len(st.machines) <= maxListed {
 		site.Machines = st.agents
 	}
-	site.Name = m.site
+	site.Name, site.Size = m.site, len(l.sites[m.site].machines)
 	return site, m.label() != "" || m.Network != ""
 }
 

@@ -26,6 +26,9 @@ const (
 // AtOnce is the number from which an agent follows api.Terms.AtOnce. Earlier ones roll back in their windows.
 const AtOnce = 6
 
+// Repairs is the number from which an agent sets api.SoakReport.Repaired.
+const Repairs = 6
+
 // RollsBackAtOnce reports whether an agent with a number can begin a rollback outside of its windows. The number 0 is
 // taken to be current.
 func RollsBackAtOnce(number int) bool { return number == 0 || number >= AtOnce }

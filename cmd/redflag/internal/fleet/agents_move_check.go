@@ -102,7 +102,7 @@ func (c regionChange) tokens(ctx context.Context, client *api.Client) (found []s
 func (c regionChange) rollouts(ctx context.Context, client *api.Client) (found []string, err error) {
 	rollouts, err := api.List[api.Rollout](ctx, client, "/v1/rollouts", nil, 0)
 	for _, r := range rollouts {
-		if !r.State.Ended() && c.leaves(&r.Selector) {
+		if !r.IsOver() && c.leaves(&r.Selector) {
 			found = append(found, fmt.Sprintf("rollout %s to %s, which has not finished; let it finish first", r.ID, r.Selector))
 		}
 	}

@@ -212,7 +212,7 @@ func defaultPolicy(client *api.Client, bar *cli.Bar) (p *policy.Policy, err erro
 	a.rebootForServices = true
 	a.how.Checks = []string{artifacts.CheckServices}
 	canaries := api.Wave{Labels: map[string]string{ringLabel: canaryRing}}
-	p = &policy.Policy{Plan: api.Plan{Waves: []api.Wave{canaries}, Soak: api.Duration(defaultSoak), MaxFailurePercent: rollouts.StagedFailures}}
+	p = &policy.Policy{Plan: api.Plan{Waves: []api.Wave{canaries}, Soak: api.Duration(defaultSoak)}}
 	if p.Install, err = a.install(); err != nil {
 		return nil, err
 	}

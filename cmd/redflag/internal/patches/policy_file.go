@@ -112,7 +112,6 @@ func parsePolicy(file string, use policyUse, client *api.Client, warnings io.Wri
 	f.StringVar(&when, "when", "", "")
 	f.BoolVar(&p.Scan, "scan", true, "")
 	f.DurationVar(&p.WithdrawAfter, "withdraw-after", 0, "")
-	downloadEarly := f.Bool("download-early", false, "")
 	plan := rollouts.AddPlanFlags(keys, func(windows []string) ([]api.Window, error) {
 		for text := range strings.SplitSeq(strings.Join(windows, ";"), ";") {
 			if cli.LacksZone([]string{text}) {
@@ -144,7 +143,6 @@ func parsePolicy(file string, use policyUse, client *api.Client, warnings io.Wri
 	p.Install, errs[1] = a.install()
 	p.Approval, errs[2] = a.toApproval(client, cli.NewBar(io.Discard))
 	p.Plan, errs[3] = plan()
-	p.Plan.DownloadEarly = *downloadEarly
 	err := cmp.Or(errs[:]...)
 	if err == nil {
 		err = p.Validate()

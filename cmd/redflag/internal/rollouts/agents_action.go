@@ -74,11 +74,7 @@ func confirmReboot(cmd *cobra.Command, req api.CreateRolloutRequest, to []string
 	if affected.Agents < 2 {
 		return nil
 	}
-	how := "all at once"
-	if len(req.Plan.Waves)+len(req.Plan.RegionOrder) > 0 {
-		how = "in waves"
-	}
-	return cli.Confirm(cmd, false, fmt.Sprintf("Reboot %d machines, %s?", affected.Agents, how), "no machine was rebooted")
+	return cli.Confirm(cmd, false, fmt.Sprintf("Reboot %d machines?", affected.Agents), "no machine was rebooted")
 }
 
 // NewAgentsCollectLogs returns "agents collect-logs".
@@ -106,9 +102,10 @@ func NewAgentsReboot() *cobra.Command {
 
 Only agents that run with --allow-reboot obey, in their own maintenance window and
 while no process holds the package manager's lock. A command reboots a machine at most
-once, and succeeds when the agent polls after the next boot. Use waves, so that the
-machines are not all down at once. The command asks before several machines reboot.`,
-		Example: `  redflag agents reboot --to label:ring=canary --wave 1 --wave 25% --gate power --watch`,
+once, and succeeds when the agent polls after the next boot. As in any rollout, a canary
+goes first, and at most half of a site is down at a time. The command asks before several
+machines reboot.`,
+		Example: `  redflag agents reboot --to label:role=till --gate power --watch`,
 	}, api.KindReboot)
 }
 

@@ -49,6 +49,9 @@ func dryRun(cmd *cobra.Command, req api.CreateRolloutRequest, to []string) error
 		return err
 	}
 	cli.PrintLines(cmd.OutOrStdout(), waits.Echo(slices.Concat(req.Plan.Windows, req.Plan.FetchWindows), api.Settings{}, time.Now()))
+	if estimate.Plan != nil && req.Kind.ChangesMachine() && estimate.Machines > 1 {
+		fmt.Fprintf(cmd.OutOrStdout(), "plan: %s\n", cli.Plain(PlanText(estimate.Plan)))
+	}
 	printForecast(cmd.OutOrStdout(), estimate)
 	return cli.Printf(cmd, "nothing was created\n")
 }

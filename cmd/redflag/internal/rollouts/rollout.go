@@ -53,6 +53,12 @@ func newRolloutCreate() *cobra.Command {
 		Long: `Install a version or a patch set on the selected machines.
 
 ARTIFACT is software that you have published, or the name of an approved patch set.
+
+By default the machines with the label ring=canary go first, or else one machine. From 50
+machines on, a tenth follows, and then the rest. Each machine is watched after its change,
+and undoes a change that harms it. The rollout halts if a canary fails, or more than 10 %
+of a later wave. At most half of a site changes at a time.
+
 To reboot machines, update their agents or run a script, see redflag agents --help.`,
 		Example: `  redflag rollout create app --version 1.4.0 --to all --watch
   redflag rollout create app --version 1.4.0 --to all --dry-run
@@ -83,7 +89,6 @@ To reboot machines, update their agents or run a script, see redflag agents --he
 			if err := completeVersion(cmd, &req); err != nil {
 				return err
 			}
-			warnCannotHalt(cmd, &req)
 			if dry {
 				return dryRun(cmd, req, to)
 			}
@@ -224,6 +229,9 @@ func Print(cmd *cobra.Command, r api.Rollout) error {
 	if r.Waiting != "" && r.State == api.RolloutRunning { // the reason for a halt or pause is printed above
 		fmt.Fprintf(out, "waiting for %s\n", cli.Plain(waitingText(&r)))
 	}
+	if r.State == api.RolloutDone && r.Offline > 0 {
+		fmt.Fprintf(out, "offline, and to follow when back: %s\n", cli.Counted(r.Offline, "machine"))
+	}
 	if next := nextStep(r, failures); next != "" {
 		fmt.Fprintf(out, "  next: %s\n", next)
 	}
@@ -360,11 +368,14 @@ func printReasons(cmd *cobra.Command, r api.Rollout) []api.ErrorClass {
 	return classes
 }
 
-// printPlan prints the parts of a rollout's plan that differ from the defaults.
+// printPlan prints the plan of a rollout, and how far it has got.
 func printPlan(cmd *cobra.Command, r api.Rollout) {
 	out := cmd.OutOrStdout()
 	if r.Reason != "" {
 		fmt.Fprintf(out, "reason: %s\n", cli.Plain(r.Reason))
+	}
+	if r.Kind.ChangesMachine() && r.Agents > 1 && !r.Partial {
+		fmt.Fprintf(out, "plan: %s\n", cli.Plain(PlanText(&r.Plan)))
 	}
 	if r.Waves > 1 {
 		fmt.Fprintf(out, "wave %d of %d, %d of %d agents released (allowed to start)\n", r.Wave, r.Waves, r.Released, r.Agents)
@@ -389,7 +400,7 @@ func printPlan(cmd *cobra.Command, r api.Rollout) {
 	if r.RetryOf != "" {
 		fmt.Fprintf(out, "retry of %s\n", r.RetryOf)
 	}
-	if !r.State.Ended() && r.Unfinished()+r.Soaking > 0 && !r.Renews {
+	if !r.IsOver() && r.Unfinished()+r.Soaking > 0 && !r.Renews {
 		fmt.Fprintf(out, "expires %s\n", cli.Stamp(r.ExpiresAt))
 	}
 }

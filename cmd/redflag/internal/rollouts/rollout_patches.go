@@ -2,7 +2,6 @@ package rollouts
 
 import (
 	"fmt"
-	"net/http"
 	"net/url"
 	"strings"
 
@@ -12,21 +11,6 @@ import (
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/internal/base/text"
 )
-
-// warnCannotHalt warns of a patch rollout that reaches all of its machines however many fail. The node warns of waves without a limit.
-func warnCannotHalt(cmd *cobra.Command, req *api.CreateRolloutRequest) {
-	patches := req.Kind == api.KindInstall && req.Artifact == api.PatchesArtifact
-	if !patches || len(req.Plan.Waves)+len(req.Plan.RegionOrder)+req.Plan.MaxFailurePercent > 0 {
-		return
-	}
-	var selected api.AgentSummary
-	err := cli.Do(cmd, http.MethodGet, "/v1/agent-counts?"+selection(req.Selector).Encode(), nil, &selected)
-	if err == nil && selected.Agents < 2 {
-		return
-	}
-	cli.Warn(cmd, "this rollout cannot halt: it has no waves and no failure limit, so a bad update reaches all of its machines",
-		"to test the set on a canary first, use --wave label:ring=canary --soak 30m")
-}
 
 func selection(s api.Selector) url.Values { return url.Values{"select": strings.Fields(s.String())} }
 

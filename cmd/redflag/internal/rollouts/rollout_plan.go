@@ -14,10 +14,6 @@ import (
 	"redflag/cmd/redflag/internal/cli"
 )
 
-// StagedFailures is the default of --max-failure-ratio for a rollout with several waves. The
-// dashboard has the same.
-const StagedFailures = 10
-
 // planFlags are the flags for the plan of a rollout.
 type planFlags struct {
 	cmd                            *cobra.Command
@@ -41,11 +37,11 @@ func (p *planFlags) add(cmd *cobra.Command) {
 func (p *planFlags) addCommon(cmd *cobra.Command) {
 	f := cmd.Flags()
 	p.cmd = cmd
-	f.StringSliceVar(&p.waves, "wave", nil, "size of a wave, as a number or percentage of agents that includes the earlier waves (10 or 25%), or a label whose agents go first (label:ring=canary); repeat for each wave; the remaining agents form a final wave")
+	f.StringSliceVar(&p.waves, "wave", nil, "size of a wave, as a number or percentage of agents that includes the earlier waves (10 or 25%), or a label whose agents go first (label:ring=canary); repeat for each wave; the remaining agents form a final wave; 100% is a single wave (default: the machines with the label ring=canary or else one machine, then from 50 machines on a tenth, then the rest)")
 	f.StringSliceVar(&p.regions, "region-order", nil, "regions to update first, in this order; without --wave each region is a wave")
-	f.IntVar(&p.success, "success-threshold", 100, "percentage of a wave that must succeed before the next wave opens")
-	f.IntVar(&p.failures, "max-failure-ratio", 0, fmt.Sprintf("halt the rollout if more than this percentage of a wave fails; 0 disables this; with --wave or --region-order the default is 100 minus --success-threshold, but at least %d", StagedFailures))
-	f.DurationVar(&p.soak, "soak", 0, "time for which the agents of a wave must stay healthy before the next wave opens, such as 30m; healthy means that the agents stay online, their health checks pass, their services keep running, and nothing restarts in a loop")
+	f.IntVar(&p.success, "success-threshold", 0, "percentage of a wave that must succeed before the next wave opens (default: 100 for the canaries, 90 for later waves)")
+	f.IntVar(&p.failures, "max-failure-ratio", 0, "halt the rollout if more than this percentage of a wave fails; 0 tolerates no failure, and 100 all (default: 10, or 100 minus --success-threshold if that is more)")
+	f.DurationVar(&p.soak, "soak", 0, "time for which each machine is watched after its change, and must stay healthy before the next wave opens, such as 30m; healthy means that the agents stay online, their health checks pass, their services keep running, and nothing restarts in a loop; 0 for no watching (default: the setting rollout.soak, 5m)")
 	f.StringArrayVar(&p.windows, "window", nil, `maintenance window, such as "mon-fri 22:00-04:00 Europe/Berlin" or "second tuesday 02:00-05:00" (in this computer's time zone); may be repeated`)
 	f.StringSliceVar(&p.gates, "gate", nil, "condition that a machine must meet: disk=2GiB (free space in addition to the payload), load=150 (maximum load, in percent per CPU), power (on mains power), battery=50 (on mains power, or at least this percentage of charge), lock (package manager not locked), unmetered (download only over an unmetered link)")
 	f.StringSliceVar(&p.retries, "retry", nil, "retry rule for an error class: network=4 for four tries, or network=4:1m:30m to wait at least 1m and at most 30m between the tries")
@@ -59,13 +55,15 @@ func (p *planFlags) plan() (api.Plan, error) {
 		RegionOrder: p.regions, SuccessPercent: p.success, MaxFailurePercent: p.failures,
 		Timeout: api.Duration(p.timeout), Expiry: api.Duration(p.expiry), Soak: api.Duration(p.soak),
 	}
-	if len(p.waves)+len(p.regions) > 0 && !p.cmd.Flags().Changed("max-failure-ratio") {
-		plan.MaxFailurePercent = max(StagedFailures, 100-p.success)
+	given := p.cmd.Flags().Changed
+	plan.NoFailures, plan.NoSoak = given("max-failure-ratio") && p.failures == 0, given("soak") && p.soak == 0
+	if len(p.waves)+len(p.regions) > 0 && !given("max-failure-ratio") { // also where the cluster completes no plan, as for a scan
+		plan.MaxFailurePercent = plan.DefaultFailureLimit()
 	}
-	if !p.cmd.Flags().Changed("expires") {
+	if !given("expires") {
 		plan.Expiry = 0 // the node knows whether sites have allowances
 	}
-	if p.success < 1 {
+	if given("success-threshold") && p.success < 1 {
 		return plan, api.Errorf(api.CodeInvalid, "--success-threshold %d is out of range", p.success).WithHint("use a percentage from 1 to 100")
 	}
 	var err error
@@ -94,7 +92,9 @@ func (p *planFlags) plan() (api.Plan, error) {
 	if err := cmp.Or(p.addRetries(&plan), p.terms.fill(&plan, readWindows)); err != nil {
 		return plan, err
 	}
-	plan.NoTurns = p.cmd.Flags().Changed("per-site") && plan.PerSite == 0
+	plan.NoSiteLimit = given("per-site") && plan.PerSite == 0
+	plan.NoTurns = plan.NoSiteLimit
+	plan.NoEarlyDownload = given("download-early") && !p.terms.downloadEarly
 	return plan, plan.Validate()
 }
 

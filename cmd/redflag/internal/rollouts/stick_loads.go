@@ -28,7 +28,7 @@ func loadsFor(ctx context.Context, cmd *cobra.Command, client *api.Client, name 
 		err = client.Do(ctx, http.MethodGet, "/v1/rollouts/"+url.PathEscape(id), nil, &rollouts[0])
 	} else {
 		rollouts, err = api.List[api.Rollout](ctx, client, "/v1/rollouts", url.Values{}, 0)
-		rollouts = slices.DeleteFunc(rollouts, func(r api.Rollout) bool { return r.State.Ended() })
+		rollouts = slices.DeleteFunc(rollouts, func(r api.Rollout) bool { return r.IsOver() })
 	}
 	if err != nil {
 		return nil, err

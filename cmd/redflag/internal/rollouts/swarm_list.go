@@ -68,7 +68,7 @@ func swarmOf(cmd *cobra.Command, client *api.Client, r api.Rollout) (swarmRow, e
 		Rollout: r.ID, Artifact: r.Artifact, Version: r.Version, State: r.Outcome(), Agents: r.Agents,
 		Complete: r.Counts[api.StateSucceeded] + r.Counts[api.StateKeptBack] + r.Counts[api.StateRolledBack], Transfer: r.Transfer,
 	}
-	if r.State.Ended() {
+	if r.IsOver() {
 		return row, nil
 	}
 	var s api.Swarm
