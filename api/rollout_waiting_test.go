@@ -24,7 +24,7 @@ func TestWaitingFor(t *testing.T) {
 		"an operator, who paused it":                             func(r *Rollout) { r.State = RolloutPaused },
 		"an operator, because it halted: wave 1: 2 of 2":         func(r *Rollout) { r.State, r.Reason = RolloutHalted, "wave 1: 2 of 2" },
 		"its maintenance window":                                 func(r *Rollout) { r.Plan.Windows = []Window{{Days: []int{0}, From: 0, To: 60}} },
-		"":                                                       func(r *Rollout) { r.State = RolloutDone },
+		"":                                                       func(r *Rollout) { r.State, r.Counts = RolloutDone, nil },
 	} {
 		require.Equal(t, want, rollout(change))
 	}

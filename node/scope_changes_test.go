@@ -71,7 +71,7 @@ func (r *running) objectsOf(t *testing.T, name string, n int64) *strings.Replace
 	done := name + "-done"
 	r.do("/v1/rollouts", api.CreateRolloutRequest{ID: done, Kind: api.KindInstall, Artifact: name + "-tool", Version: "1", Selector: api.Selector{Agents: []string{m.id}}}, nil)
 	command := api.CommandID(done, m.id)
-	_, err := r.node.replica.Propose(t.Context(), state.TypeLease, state.Lease{AgentID: m.id, CommandIDs: []string{command}, NodeID: "n1", Duration: time.Minute})
+	_, err := r.node.replica.Propose(t.Context(), state.TypeLease, state.Lease{Site: "shop", AgentID: m.id, CommandIDs: []string{command}, NodeID: "n1", Duration: time.Minute})
 	require.NoError(t, err)
 	require.Nil(t, m.sends(api.Report{ID: done, CommandID: command, State: api.StateSucceeded, At: time.Now()}))
 	r.order(name+"-spare", api.Plan{}, name+"-3")

@@ -46,6 +46,9 @@ func (g *governed) request(key api.OperatorKey, method, path string, in any) api
 // proposes applies a change with a signed request.
 func (g *governed) proposes(r api.SignedRequest, change body) error {
 	g.Helper()
+	if e, ok := change.(CreateRollout); ok { // as a node does
+		change = e.WithDefaults(g.Level())
+	}
 	e, err := Sign(r, change)
 	require.NoError(g, err)
 	e.Node = "n1"

@@ -225,6 +225,17 @@ func planned(e CreateRollout, p api.Plan) CreateRollout {
 	return e
 }
 
+func samplesOfLevel14() []body {
+	completed := planned(rollout("r9", api.Selector{All: true}), api.Plan{NoFailures: true, NoSoak: true, NoSiteLimit: true, NoEarlyDownload: true})
+	completed.Defaults, completed.Preferred = true, [][]byte{{1}}
+	return []body{
+		completed,
+		Lease{AgentID: "a2", CommandIDs: []string{"r9:a2"}, NodeID: "n1", Duration: time.Minute, Site: "berlin", SiteSize: 2, Voter: true},
+		AnnounceChange{AgentID: "a2", CommandID: "r9:a2", Phase: api.PhaseInstalling, Asks: true, Site: "berlin", SiteSize: 2, Voter: true},
+		NoteRepair{AgentID: "a2", CommandID: "r9:a2"},
+	}
+}
+
 // The bytes of an entry must never change, because the migration reads old logs.
 //
 // The files state*.hex have the hashes of the states that the samples produce at Floor. No release has written them, so
@@ -233,7 +244,7 @@ func planned(e CreateRollout, p api.Plan) CreateRollout {
 func TestGoldenEntries(t *testing.T) {
 	r := newRig(t)
 	seen := map[EntryType]int{}
-	for i, b := range slices.Concat(samples(), samplesOfLevel10(), samplesOfLevel11(t, 1), samplesOfLevel12(), samplesOfPolicies()) {
+	for i, b := range slices.Concat(samples(), samplesOfLevel10(), samplesOfLevel11(t, 1), samplesOfLevel12(), samplesOfPolicies(), samplesOfLevel14()) {
 		entry, err := EncodeEntry(b.entryType(), epoch.Add(time.Duration(i)*time.Second), b)
 		require.NoError(t, err)
 		name := fmt.Sprintf("%02d.hex", b.entryType())

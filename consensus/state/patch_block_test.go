@@ -336,7 +336,7 @@ func TestScopedOperatorBlocksAndReleasesWithinTheScope(t *testing.T) {
 	require.Empty(t, g.Blocks(&eu))
 	require.Equal(t, []api.WaitCode{"", ""}, after(g.founder, resumeOf("a")))
 
-	ask := api.CreateRolloutRequest{ID: "own", Kind: api.KindInstall, Artifact: api.PatchesArtifact, Version: "a", Selector: eu, Plan: api.Plan{MaxFailurePercent: 10}}
+	ask := api.CreateRolloutRequest{ID: "own", Kind: api.KindInstall, Artifact: api.PatchesArtifact, Version: "a", Selector: eu, Plan: allAtOnce(10)}
 	own, err := NewRollout(ask, &eu)
 	require.NoError(t, err)
 	own.CreatedBy = "sam"

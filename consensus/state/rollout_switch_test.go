@@ -18,7 +18,7 @@ func (g *governed) steers(action api.RolloutAction, id string) (api.SignedReques
 
 func (g *governed) installs(id string) {
 	g.Helper()
-	ask := api.CreateRolloutRequest{ID: id, Kind: api.KindInstall, Artifact: "app", Version: "1.0.0", Selector: everybody}
+	ask := api.CreateRolloutRequest{ID: id, Kind: api.KindInstall, Artifact: "app", Version: "1.0.0", Selector: everybody, Plan: allAtOnce(100)}
 	create, err := NewRollout(ask, nil)
 	require.NoError(g, err)
 	create.CreatedBy, create.CorrelationID, create.Renews = api.Founder, hexDigest(id)[:32], true

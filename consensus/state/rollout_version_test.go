@@ -12,7 +12,7 @@ import (
 func (g *governed) creates(by api.OperatorKey, scope *api.Selector, id string, agents ...string) {
 	g.Helper()
 	ask := api.CreateRolloutRequest{
-		ID: id, Kind: api.KindInstall, Artifact: "app", Version: "1.0.0", Selector: api.Selector{Agents: agents}, Plan: api.Plan{MaxFailurePercent: 1},
+		ID: id, Kind: api.KindInstall, Artifact: "app", Version: "1.0.0", Selector: api.Selector{Agents: agents}, Plan: allAtOnce(1),
 	}
 	e, err := NewRollout(ask, scope)
 	require.NoError(g, err)

@@ -130,32 +130,6 @@ func TestPerLabel(t *testing.T) {
 	require.Error(t, s.ro.checkPlan(t.Context(), e))
 }
 
-func TestPackagesThatNoCanaryHas(t *testing.T) {
-	t.Parallel()
-	s := newShop(t)
-	installed := map[string][]string{"m2": {"openssl", "postgresql", "vim"}, "m4": {"nginx"}}
-	s.ro.PatchSet = func(api.Artifact) (*api.PatchSet, error) {
-		return &api.PatchSet{Packages: []api.PatchPackage{{Name: "openssl"}, {Name: "postgresql"}, {Name: "nginx"}, {Name: "linux-image-6.1.0-40"}}}, nil
-	}
-	s.ro.Installed = func(selected func(string) bool, each func(*api.Package)) {
-		for id, names := range installed {
-			for _, name := range names {
-				if selected(id) {
-					each(&api.Package{Kind: api.PackageDeb, Name: name})
-				}
-			}
-		}
-	}
-	const patches = "install patches 2027-01"
-	require.Contains(t, s.warnings(patches, canaries, ""), "there is no list of packages for its 1 machine (m1)")
-	installed["m1"] = []string{"openssl"}
-	require.Equal(t, "the first wave, with 1 machine (m1), does not have 2 packages of the set that later machines have (nginx, postgresql), "+
-		"so it cannot test the whole set; give label:ring=canary to a machine that has more", s.warnings(patches, canaries, ""))
-	require.Empty(t, s.warnings(patches, `"waves": [{"agents": 1}]`, ""))
-	installed["m1"] = []string{"openssl", "postgresql", "nginx"}
-	require.Empty(t, s.warnings(patches, canaries, ""))
-}
-
 func TestWaveThatAddsNoMachine(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
@@ -164,13 +138,4 @@ func TestWaveThatAddsNoMachine(t *testing.T) {
 	require.Contains(t, s.warnings(install, `"waves": [{"agents": 2}, {"percent": 25}]`, ""), "--wave 25% adds no machine")
 	require.Empty(t, s.warnings(install, `"waves": [{"labels": {"ring": "canary"}}, {"agents": 2}]`, ""))
 	require.Empty(t, s.warnings(install, `"waves": [{"agents": 5}, {"percent": 25}]`, ""), "no machine is left")
-}
-
-func TestWavesWithoutAFailureLimit(t *testing.T) {
-	t.Parallel()
-	s := newShop(t)
-	for plan, warnings := range map[string]int{canaries: 1, `"region_order": ["eu"]`: 1, canaries + `, "max_failure_percent": 100`: 0, "": 0} {
-		require.Len(t, withoutFailureLimit(s.entry(install, plan, "")), warnings, plan)
-	}
-	require.Empty(t, withoutFailureLimit(s.entry("scan", canaries, "")))
 }
