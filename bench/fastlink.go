@@ -10,7 +10,7 @@ var fastLink = suite{
 	about: `A payload of 1 GiB that cannot be compressed, with the node and the agents on one machine. Beside each agent, one curl
 downloads the same file from nginx over TLS, computes its SHA-256, and syncs it to the disk.`,
 	method: `- Times and ratios are the median of three rounds, each with a new cluster. Copies are the most of any agent in any round.
-- **The time until installed** is that of rollout create --watch, with agents that poll every second.
+- **The time until installed** is that of rollout create --wave 100% --per-site 0 --watch, with agents that poll every second.
 - **The small disk** is a tmpfs, and the agent has --keep-versions 1. The images are plain files of 256 MiB, which the agent stores
   as it does those of [A/B devices](operations/devices.md).
 - **The memory** is the limit of the agent's control group, and includes the kernel's cache of its files.`,

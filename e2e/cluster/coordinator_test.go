@@ -90,7 +90,7 @@ func TestCoordinators(t *testing.T) {
 	r = holds("another region stands in for one without a node", "n1")
 	require.True(t, r.StandIn)
 	var got harness.Rollout
-	m.RunJSON(&got, "rollout", "create", "app", "--version", "1.0.0", "--to", "all")
+	m.RunJSON(&got, harness.AllAtOnce("rollout", "create", "app", "--version", "1.0.0", "--to", "all")...)
 	m.Eventually("an agent without a node of its own is served", func() bool {
 		m.RunJSON(&got, "rollout", "show", got.ID)
 		return got.Counts["succeeded"] == 1

@@ -55,7 +55,7 @@ func (m *Mesh) FoundBy(first *Proc) *Proc {
 	m.Retry("the first node founds a cluster", "keys", "init")
 	m.Run("settings", "set", "poll.idle=1s", "poll.pending=300ms", "poll.downloading=300ms", "poll.failing=300ms", "poll.installing=300ms", "poll.degraded=1s",
 		"cluster.promote_after=1s")
-	if _, problem, err := m.Try("settings", "set", "rollout.soak=1s"); err != nil {
+	if _, problem, err := m.Try("settings", "set", "rollout.soak=0s"); err != nil {
 		m.T.Log("the soak stays, as in a release without that setting:", problem)
 	}
 	return m.First

@@ -39,6 +39,12 @@ type Command struct {
 	} `json:"log"`
 }
 
+// AllAtOnce adds to the arguments of a command that creates a rollout the flags with which all machines change together,
+// whatever happens to the others. It is for tests of something else than the plan, such as the speed of a swarm.
+func AllAtOnce(args ...string) []string {
+	return append(args[:len(args):len(args)], "--wave", "100%", "--per-site", "0", "--soak", "0", "--max-failure-ratio", "100")
+}
+
 // RollOut creates a rollout of "app" and waits for its end.
 func (m *Mesh) RollOut(args ...string) Rollout {
 	m.T.Helper()
@@ -66,13 +72,13 @@ func (m *Mesh) LastInstall(agent, artifact string) string {
 	return ""
 }
 
-// AwaitRollout waits for the end of a rollout.
+// AwaitRollout waits until a rollout has halted, or has finished on all of its machines.
 func (m *Mesh) AwaitRollout(id string) (r Rollout) {
 	m.T.Helper()
 	// A rollout takes several polls of its agents, so early checks would only start processes.
 	m.poll(longestPause, testwait.Patience, "rollout "+id+" ends", func() bool {
 		m.RunJSON(&r, "rollout", "show", id)
-		return r.State == "done"
+		return r.State == "halted" || (r.State == "done" && r.Counts["pending"]+r.Counts["leased"]+r.Counts["running"] == 0)
 	})
 	return r
 }

@@ -59,6 +59,10 @@ func (s *shops) addAgent(id, site string) *firewall {
 func (s *shops) roll(to api.Selector, version string, plan api.Plan) (succeeded func() bool) {
 	s.T.Helper()
 	id := fmt.Sprint("r", time.Now().UnixMilli())
+	if !plan.HasWaves() { // these tests are about machines that download together
+		plan.Waves = []api.Wave{{Percent: 100}}
+	}
+	plan.NoSoak = true
 	s.Node.Do(http.MethodPost, "/v1/rollouts", api.CreateRolloutRequest{ID: id, Kind: api.KindInstall, Artifact: "app", Version: version, Selector: to, Plan: plan}, nil)
 	return func() bool {
 		var r api.Rollout

@@ -203,7 +203,7 @@ func (r *reader) machine(name string) *machine {
 }
 
 // hurry shortens the waits of a cluster.
-const hurry = "redflag settings set rollout.soak=1s poll.idle=1s poll.pending=300ms poll.downloading=300ms poll.installing=300ms poll.failing=300ms cluster.promote_after=1s"
+const hurry = "redflag settings set rollout.soak=0s poll.idle=1s poll.pending=300ms poll.downloading=300ms poll.installing=300ms poll.failing=300ms cluster.promote_after=1s"
 
 // closedDay returns a day for the windows of examples, so that no result depends on the hour.
 func closedDay() string { return time.Now().AddDate(0, 0, 3).Weekday().String() }

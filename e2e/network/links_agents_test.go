@@ -61,7 +61,7 @@ func (f *remoteFleet) approve(u *update) {
 // start creates a rollout, and returns when the first machine has its command.
 func (f *remoteFleet) start(version string) {
 	f.T.Helper()
-	f.Run("rollout", "create", version, "--to", "all", "--rollout-id", "measured", "--no-retry")
+	f.Run(harness.AllAtOnce("rollout", "create", version, "--to", "all", "--rollout-id", "measured", "--no-retry")...)
 	f.Eventually("a machine has its command", func() bool { return f.hasLogged(`"command":"measured:`) })
 	f.began = time.Now()
 	f.Run("settings", "unset", "poll.idle")

@@ -78,7 +78,7 @@ func TestRegionOutage(t *testing.T) {
 	})
 	m.Publish("1.0.0", []byte("one"))
 	var first harness.Rollout
-	m.RunJSON(&first, "rollout", "create", "app", "--version", "1.0.0", "--to", "all")
+	m.RunJSON(&first, harness.AllAtOnce("rollout", "create", "app", "--version", "1.0.0", "--to", "all")...)
 	cut := time.Now()
 	require.NoError(t, m.Hosts["ap"].Cut(true))
 	for _, id := range m.Agents["ap"] {
@@ -104,7 +104,7 @@ func TestRegionOutage(t *testing.T) {
 	m.Publish("2.0.0", []byte("two"))
 	require.NoError(t, m.Cables["us"].Cut(true))
 	var second harness.Rollout
-	m.RunJSON(&second, "rollout", "create", "app", "--version", "2.0.0", "--to", "all")
+	m.RunJSON(&second, harness.AllAtOnce("rollout", "create", "app", "--version", "2.0.0", "--to", "all")...)
 	m.Eventually("the other regions are done", func() bool {
 		m.RunJSON(&second, "rollout", "show", second.ID)
 		return second.Counts["succeeded"] == 6

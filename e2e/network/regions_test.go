@@ -39,7 +39,7 @@ func TestOneCopyCrossesTheWAN(t *testing.T) {
 		meanwhile(before, published)
 		<-published
 		var r harness.Rollout
-		m.RunJSON(&r, "rollout", "create", "app", "--version", version, "--to", "all")
+		m.RunJSON(&r, harness.AllAtOnce("rollout", "create", "app", "--version", version, "--to", "all")...)
 		steered()
 		r = m.AwaitRollout(r.ID)
 		require.Equal(t, 3*agentsPerRegion, r.Counts["succeeded"], "%+v", r.Counts)

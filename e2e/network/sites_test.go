@@ -146,7 +146,7 @@ func (m *siteMesh) has(payload []byte, machines ...string) bool {
 // install creates a rollout without waiting for it.
 func (m *siteMesh) install(version string, to ...string) (id string) {
 	m.T.Helper()
-	args := []string{"rollout", "create", "app", "--version", version}
+	args := harness.AllAtOnce("rollout", "create", "app", "--version", version)
 	for _, target := range to {
 		args = append(args, "--to", target)
 	}

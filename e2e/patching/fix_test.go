@@ -91,8 +91,8 @@ func TestFixBetweenPatchDays(t *testing.T) {
 	require.Nil(t, report.Steps[0].Draft, "nothing is signed twice")
 	require.Equal(t, api.Duration(47*time.Second), report.Steps[0].Install.CheckWithin)
 
-	t.Log("the same set by hand, without waves, gets a warning")
-	require.Contains(t, m.Sh("redflag rollout create --dry-run --to all "+report.Steps[0].Rollout.Version), "this rollout cannot halt")
+	t.Log("the same set by hand, gets the default plan")
+	require.Contains(t, m.Sh("redflag rollout create --dry-run --to all "+report.Steps[0].Rollout.Version), "(the default)")
 
 	require.Contains(t, second.printed(), "do not abort it")
 

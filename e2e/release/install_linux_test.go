@@ -27,7 +27,7 @@ systemctl enable --now redflag-node
 export REDFLAG_CREDENTIAL=/var/lib/redflag-node/operator.json REDFLAG_PLAIN_KEYS=true
 timeout 60 sh -c 'until redflag nodes | grep leader; do sleep 0.2; done'
 redflag keys init
-redflag settings set rollout.soak=1s poll.idle=1s poll.pending=300ms poll.downloading=300ms poll.installing=300ms
+redflag settings set rollout.soak=0s poll.idle=1s poll.pending=300ms poll.downloading=300ms poll.installing=300ms
 REDFLAG_TOKEN=$(redflag token create) redflag agent enrol --node 127.0.0.1:7420 --region eu --id till
 echo payload >/tmp/app.bin
 redflag publish /tmp/app.bin --name app --version 1

@@ -101,7 +101,9 @@ func runFastRound(t *testing.T, agents int, size int64) (r fastRound) {
 	all, _ := m.Agents(m.Found(), agents, "group=fast")
 	file := randomFile(m, 7, size)
 	r.publish = timed(func() { m.Run("publish", file, "--name", "app", "--version", "1") })
-	r.install = timed(func() { m.Run("rollout", "create", "app", "--version", "1", "--to", "all", "--watch") })
+	r.install = timed(func() {
+		m.Run(harness.AllAtOnce("rollout", "create", "app", "--version", "1", "--to", "all", "--watch")...)
+	})
 	for id, agent := range all {
 		require.Equal(t, size, harness.Must(os.Stat(m.Path(id, "artifacts", "app", "current", "app.bin"))).Size())
 		r.written = max(r.written, float64(agent.Written())/float64(size))

@@ -111,7 +111,7 @@ func smallNode(m *harness.Mesh, run fleetRun) (*harness.Proc, *fleet) {
 func (f *fleet) rollOut(m *harness.Mesh, run fleetRun, version string) (all fleetWindow) {
 	f.t.Helper()
 	var r harness.Rollout
-	m.RunJSON(&r, "rollout", "create", "app", "--version", version, "--to", "all")
+	m.RunJSON(&r, harness.AllAtOnce("rollout", "create", "app", "--version", version, "--to", "all")...)
 	var lately fleetWindow
 	m.Within(20*time.Minute, "the rollout ends", func() bool {
 		w := f.until(time.Now())

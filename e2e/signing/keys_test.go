@@ -18,7 +18,7 @@ func TestKeyCeremony(t *testing.T) {
 	m := harness.NewMesh(t)
 	m.First = m.Node("n1", "eu")
 	m.Retry("the first node makes the keys", "keys", "init", "--root-keys", "3", "--root-threshold", "2", "--targets-keys", "3", "--targets-threshold", "2")
-	m.Run("settings", "set", "poll.idle=1s", "poll.pending=300ms", "rollout.soak=1s")
+	m.Run("settings", "set", "poll.idle=1s", "poll.pending=300ms", "rollout.soak=0s")
 	bob := m.Path("bob")
 	require.NoError(t, os.CopyFS(bob, os.DirFS(m.Path("keys"))))
 	for dir, others := range map[string]string{m.Path("keys"): "23", bob: "13"} {

@@ -230,10 +230,11 @@ func (s *soak) operate(ctx context.Context) error {
 	return nil
 }
 
-// soakPlan repeats what faults break, but soon.
-var soakPlan = api.Plan{Retries: api.RetryPolicy{
-	api.ErrorNetwork: soakRetry, api.ErrorDisk: soakRetry, api.ErrorInstall: soakRetry,
-}}
+// soakPlan keeps all machines busy, and repeats what faults break, but soon.
+var soakPlan = api.Plan{
+	Waves: []api.Wave{{Percent: 100}}, MaxFailurePercent: 100, NoSoak: true, NoSiteLimit: true,
+	Retries: api.RetryPolicy{api.ErrorNetwork: soakRetry, api.ErrorDisk: soakRetry, api.ErrorInstall: soakRetry},
+}
 
 var soakRetry = api.RetryRule{Tries: 3, Base: api.Duration(2 * time.Second), Limit: api.Duration(10 * time.Second)}
 

@@ -22,7 +22,7 @@ func TestKilledAgentFetchesTheRest(t *testing.T) {
 	_, _ = rand.Read(payload)
 	m.Publish("1.0.0", payload)
 	var r harness.Rollout
-	m.RunJSON(&r, "rollout", "create", "app", "--version", "1.0.0", "--to", "all")
+	m.RunJSON(&r, harness.AllAtOnce("rollout", "create", "app", "--version", "1.0.0", "--to", "all")...)
 	swarm := func() (node, agent api.SwarmMember) {
 		var s api.Swarm
 		m.RunJSON(&s, "swarm", "show", r.ID)

@@ -81,7 +81,7 @@ func versionOf(m *harness.Mesh) string { return strings.Fields(m.Run("version"))
 func (f *oldFleet) create(args ...string) string {
 	f.T.Helper()
 	var r harness.Rollout
-	f.RunJSON(&r, append(args, "--to", oldMachines, "--no-retry")...)
+	f.RunJSON(&r, harness.AllAtOnce(append(args, "--to", oldMachines, "--no-retry")...)...)
 	return r.ID
 }
 
