@@ -54,20 +54,22 @@ type planJSON struct {
 }
 
 // MarshalJSON writes NoFailures, NoSoak, NoSiteLimit and NoEarlyDownload as the zero values of their fields.
-func (p Plan) MarshalJSON() ([]byte, error) {
-	return json.Marshal(planJSON{
-		planFields:        planFields(p),
+func (p Plan) MarshalJSON() ([]byte, error) { return json.Marshal(p.toJSON()) }
+
+func (p *Plan) toJSON() planJSON {
+	return planJSON{
+		planFields:        planFields(*p),
 		MaxFailurePercent: stated(p.MaxFailurePercent, p.NoFailures),
 		Soak:              stated(p.Soak, p.NoSoak),
 		PerSite:           stated(p.PerSite, p.NoSiteLimit),
 		DownloadEarly:     stated(p.DownloadEarly, p.NoEarlyDownload),
-	})
+	}
 }
 
 // UnmarshalJSON is the reverse of MarshalJSON. It accepts unknown fields, which the answers of later versions have.
 // Validate refuses them, so that a misspelt field of a request is not lost.
 func (p *Plan) UnmarshalJSON(data []byte) error {
-	var in planJSON
+	in := p.toJSON() // like any struct, a plan keeps the fields that data lacks
 	if err := json.Unmarshal(data, &in); err != nil {
 		return err
 	}

@@ -14,8 +14,8 @@ import (
 // A machine is broken if it fails, stops responding or becomes unhealthy while it holds a turn under a concurrency
 // limit. It then stops the other machines of its groups, such as its site, in all rollouts of that artifact that have
 // such a limit. This lasts beyond the rollout, until a command succeeds on the machine, the machine is revoked, or an
-// operator resumes. Under a built-in limit it only keeps its own turn, and only until it works again. A machine that becomes unhealthy without holding a turn is recorded as broken too, but stops no
-// other machine.
+// operator resumes. Under a built-in limit it only keeps its own turn, for all artifacts, until it works again. A machine
+// that becomes unhealthy without holding a turn is recorded as broken too, but stops no other machine.
 
 // brokenRow records that a change has left a machine failed, unreachable or unhealthy.
 type brokenRow struct {
@@ -272,6 +272,13 @@ func (t *tx) reopenSites(artifact string, selector api.Selector, plan *api.Plan,
 	for ordinal, d := range x.down.rows[artifact] {
 		if concerns(ordinal, d.Groups) {
 			t.setBroken(artifact, ordinal, nil)
+		}
+	}
+	for other, rows := range x.down.rows {
+		for ordinal, d := range rows {
+			if plan.Completed && d.keepsShortTurn() && concerns(ordinal, d.Groups) {
+				t.endShortTurns(other, ordinal, d)
+			}
 		}
 	}
 	for _, a := range x.active {

@@ -18,7 +18,7 @@ func (e CreateRollout) WithDefaults(level int) CreateRollout {
 	}
 	plan := e.plan()
 	e.Plan = &plan
-	if plan.DefaultWaves { // the plan is a copy of another rollout's
+	if plan.DefaultWaves && level > Floor { // the plan is a copy of another rollout's
 		plan.Waves = nil
 	}
 	plan.Completed, plan.DefaultWaves, plan.HalfSite = false, false, false
@@ -107,8 +107,28 @@ func (a *activeRollout) isDefaultCanaryWave() bool {
 // showDone shows a running rollout as done if all of its online machines have finished. It goes on watching them, and
 // offline machines still get their commands.
 func (a *activeRollout) showDone(p *progressRow, out *api.Rollout) {
-	isLast := a.row.Plan.Completed && a.wave >= len(a.waves) && !a.row.Plan.Dynamic
-	if out.State == api.RolloutRunning && isLast && p.count(api.State.Terminal) > 0 && a.hasNoWorkingAgents() {
+	if out.State == api.RolloutRunning && p.count(api.State.Terminal) > 0 && a.awaitsNoOnlineAgent() {
 		out.State = api.RolloutDone
 	}
+}
+
+func (a *activeRollout) awaitsNoOnlineAgent() bool {
+	return a.isInWatchedLastWave() && !a.row.Plan.Dynamic && a.hasNoWorkingAgents()
+}
+
+func (a *activeRollout) isInWatchedLastWave() bool {
+	return a.row.Plan.Completed && a.wave >= len(a.waves)
+}
+
+// countSwitchedOff returns how many of the failures of the last wave are only machines that have installed well, and have
+// then gone silent in their soak. People switch machines off, so these halt nothing unless they are most of those tried.
+// They still cause an event, and keep their turns.
+func (a *activeRollout) countSwitchedOff(failed, tried int) int {
+	if !a.isInWatchedLastWave() || a.row.Plan.NoFailures || a.lost.IsEmpty() {
+		return 0
+	}
+	if n := min(failed, int(a.lost.AndCardinality(a.soaking))); n < minLateFailures || n*2 <= tried {
+		return n
+	}
+	return 0
 }

@@ -218,7 +218,7 @@ func TestBrokenMachineKeepsOnlyItsOwnTurn(t *testing.T) {
 	r.reports(ids[2], api.StateFailed, api.ErrorHealth)
 	require.Equal(t, waits.Broken, ask(3).Code)
 
-	require.Equal(t, []Breakage{{ids[1], true}}, r.Breakages(agentName(1)))
+	require.Equal(t, []Breakage{{CommandID: ids[1], KeepsTurn: true}}, r.Breakages(agentName(1)))
 	r.refuses(api.CodeConflict, NoteRepair{AgentID: agentName(1), CommandID: ids[2]})
 	r.must(NoteRepair{AgentID: agentName(1), CommandID: ids[1]})
 	require.Empty(t, ask(3))
@@ -240,4 +240,47 @@ func TestVotersTakeTurnsWithoutASiteLimit(t *testing.T) {
 	r.reports(ids[0], api.StateSucceeded, "")
 	require.Contains(t, r.ClearanceOf(ids[1], Site{Name: "berlin", Voter: true, Absent: "n3"}).NoTurn.Reason, "n3")
 	require.Empty(t, ask(1))
+}
+
+func TestBrokenMachineKeepsItsTurnForOtherArtifacts(t *testing.T) {
+	site := Site{Name: "berlin", Size: 2}
+	r, ids, ask := tills(t, 2, site, api.Plan{})
+	ask(0)
+	r.reports(ids[0], api.StateFailed, api.ErrorHealth)
+	r.must(CreateRollout{ID: "boot", Kind: api.KindReboot, Selector: api.Selector{Agents: []string{agentName(1)}}}.WithDefaults(Level))
+	reboot := api.CommandID("boot", agentName(1))
+	require.Equal(t, waits.Broken, r.Verdict(reboot, &site).Code)
+	r.must(NoteRepair{AgentID: agentName(0), CommandID: ids[0]})
+	require.Empty(t, r.Verdict(reboot, &site))
+}
+
+func TestMachineThatIsSwitchedOffInItsSoakHaltsNothing(t *testing.T) {
+	for off, want := range map[int]api.RolloutState{1: api.RolloutDone, 3: api.RolloutHalted} {
+		r := held(t, 4)
+		r.must(plain(api.Plan{Waves: []api.Wave{{Percent: 100}}}))
+		for i := range 4 {
+			r.installs(i, api.StateSucceeded, "")
+		}
+		silent := []int{0, 1, 2}[:off]
+		r.after(0, 4, silent...)
+		r.after(lostAfter, 4, silent...)
+		require.Equal(t, want, r.shown().State)
+		require.Equal(t, off, r.shown().Unwell)
+	}
+}
+
+func TestLaterWaveDoesWithoutTheNeighbourOfABrokenMachine(t *testing.T) {
+	r := held(t, 150)
+	r.must(plain(api.Plan{NoSoak: true}))
+	r.installs(r.released(150)[0], api.StateSucceeded, "")
+	second := r.released(150)
+	first := begins(r.downloads(second[0]))
+	first.SiteSize = 2
+	r.must(first)
+	r.reports(first.CommandID, api.StateFailed, api.ErrorHealth)
+	r.must(MakeWay{Rollout: "r1", AgentID: agentName(second[1]), Neighbour: agentName(second[0])})
+	for _, i := range r.released(150) {
+		r.installs(i, api.StateSucceeded, "")
+	}
+	require.Equal(t, 3, r.shown().Wave)
 }

@@ -113,22 +113,23 @@ func (x *executionRow) countsAsFailure() bool {
 
 // watched holds the sets of a rollout's agents that are derived from the evidence in their execution rows.
 type watched struct {
-	begun     *roaring.Bitmap      // unfinished, and the machine may have begun to change
-	paused    *roaring.Bitmap      // begun, and the next step waits for a maintenance window
-	halfway   *roaring.Bitmap      // paused after a step that has changed the machine
-	soaking   *roaring.Bitmap      // succeeded, and the soak has not ended
-	lost      *roaring.Bitmap      // the agent has not polled for too long
-	silent    map[uint32]time.Time // since when each agent has not polled; includes the lost ones
-	turns     map[uint32]turn      // the agents that hold a turn under a concurrency limit
-	holders   map[string][]uint32  // the agents that hold a turn, by site or label group
-	outdated  *roaring.Bitmap      // cancelled for a newer version
-	succeeded *roaring.Bitmap      // succeeded, and the machine still has the change
+	begun        *roaring.Bitmap      // unfinished, and the machine may have begun to change
+	paused       *roaring.Bitmap      // begun, and the next step waits for a maintenance window
+	halfway      *roaring.Bitmap      // paused after a step that has changed the machine
+	soaking      *roaring.Bitmap      // succeeded, and the soak has not ended
+	lost         *roaring.Bitmap      // the agent has not polled for too long
+	silent       map[uint32]time.Time // since when each agent has not polled; includes the lost ones
+	turns        map[uint32]turn      // the agents that hold a turn under a concurrency limit
+	holders      groupSets            // the agents that hold a turn, by site or label group
+	shortHolders groupSets            // those of them that hold it even if turns are short
+	outdated     *roaring.Bitmap      // cancelled for a newer version
+	succeeded    *roaring.Bitmap      // succeeded, and the machine still has the change
 }
 
 func newWatched() watched {
 	return watched{
 		begun: roaring.New(), paused: roaring.New(), soaking: roaring.New(), lost: roaring.New(), outdated: roaring.New(), succeeded: roaring.New(),
-		halfway: roaring.New(), silent: map[uint32]time.Time{}, turns: map[uint32]turn{}, holders: map[string][]uint32{},
+		halfway: roaring.New(), silent: map[uint32]time.Time{}, turns: map[uint32]turn{}, holders: groupSets{}, shortHolders: groupSets{},
 	}
 }
 

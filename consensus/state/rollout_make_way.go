@@ -72,11 +72,11 @@ func (e MakeWay) chooseAction(x *index, r pebble.Reader) (way, error) {
 	switch {
 	case a.state != api.RolloutRunning, !a.row.hasConcurrencyLimit(), !released(agent):
 		return noWay, nil
-	case !x.needsRepair(a, neighbour) && !x.isLost(neighbour):
+	case !x.needsRepair(a, neighbour) && !x.isLost(neighbour) && !x.keepsShortTurn(neighbour):
 		return noWay, nil
 	case a.waiting.Contains(neighbour) && x.needsRepair(a, neighbour):
 		return pullNeighbour, nil
-	case released(neighbour) && !a.offline.Contains(neighbour):
+	case !a.passesBrokenMachines() && released(neighbour) && !a.offline.Contains(neighbour) && !x.isBrokenByOther(a, neighbour):
 		// The broken machine (neighbour) is about to get this rollout's version, which may repair that machine.
 		return noWay, nil
 	case !a.mayLeaveWave(agent):
@@ -84,10 +84,21 @@ func (e MakeWay) chooseAction(x *index, r pebble.Reader) (way, error) {
 	}
 	var row executionRow
 	_, err := getRow(r, executionKey(a.row.ID, neighbour), &row)
-	if err != nil || row.countsAsFailure() { // this rollout itself has failed on the neighbour, so an operator must decide
+	if err != nil || (row.countsAsFailure() && !a.passesBrokenMachines()) { // this rollout itself has failed on the neighbour, so an operator must decide
 		return noWay, err
 	}
 	return giveUpPlace, nil
+}
+
+// passesBrokenMachines reports whether the open wave does without the machines that wait for a broken one, whatever has
+// broken it. Under the built-in limits, such a machine must hold up nothing but its own site, once the canaries are through.
+func (a *activeRollout) passesBrokenMachines() bool {
+	return a.row.Plan.Completed && !a.row.Plan.HasOwnTurns() && a.wave > 1
+}
+
+// isBrokenByOther reports whether a machine keeps a turn because of another artifact, so that the rollout cannot repair it.
+func (x *index) isBrokenByOther(a *activeRollout, ordinal uint32) bool {
+	return x.keepsShortTurn(ordinal) && !x.needsRepair(a, ordinal)
 }
 
 // mayLeaveWave reports whether an agent can be swapped out of the current wave. The agent must have been chosen for the

@@ -112,6 +112,8 @@ func (m *Machine) hasLostPlace(a *activeRollout, ordinal uint32, p *progressRow)
 	switch {
 	case !a.row.Kind.ChangesMachine(), !a.offline.Contains(ordinal), !a.inOpenWave(ordinal):
 		return false
+	case a.isDefaultCanaryWave() && m.index.rows[ordinal].Agent.Labels[api.CanaryLabel] == api.CanaryRing:
+		return false
 	case m.index.needsRepair(a, ordinal):
 		// A broken machine keeps its place, because the agent that replaced it may be waiting for the repair.
 		return false

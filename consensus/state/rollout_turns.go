@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/RoaringBitmap/roaring/v2"
+
 	"redflag/api"
 	"redflag/internal/wire/waits"
 )
@@ -59,12 +61,8 @@ type turn struct {
 // updateTurn records whether an agent holds a slot (a turn) under the rollout's concurrency limits. x is the current
 // row of the agent's command.
 func (a *activeRollout) updateTurn(ordinal uint32, x *executionRow) {
-	for _, group := range a.turns[ordinal].groups {
-		a.holders[group] = slices.DeleteFunc(a.holders[group], func(o uint32) bool { return o == ordinal })
-		if len(a.holders[group]) == 0 {
-			delete(a.holders, group)
-		}
-	}
+	a.holders.remove(ordinal, a.turns[ordinal].groups)
+	a.shortHolders.remove(ordinal, a.turns[ordinal].groups)
 	delete(a.turns, ordinal)
 	held := turn{groups: x.Groups, changing: x.State == api.StateLeased || x.State == api.StateRunning, silent: x.Evidence.isSilent()}
 	held.soaking = x.Evidence.isSoaking()
@@ -75,9 +73,38 @@ func (a *activeRollout) updateTurn(ordinal uint32, x *executionRow) {
 		return
 	}
 	a.turns[ordinal] = held
-	for _, group := range held.groups {
-		a.holders[group] = append(a.holders[group], ordinal)
+	a.holders.add(ordinal, held.groups)
+	if held.holdsShortTurn() {
+		a.shortHolders.add(ordinal, held.groups)
 	}
+}
+
+// groupSets has a set of agents for each group that has any.
+type groupSets map[string]*roaring.Bitmap
+
+func (s groupSets) add(ordinal uint32, groups []string) {
+	for _, group := range groups {
+		if s[group] == nil {
+			s[group] = roaring.New()
+		}
+		s[group].Add(ordinal)
+	}
+}
+
+func (s groupSets) remove(ordinal uint32, groups []string) {
+	for _, group := range groups {
+		if set := s[group]; set != nil && set.CheckedRemove(ordinal) && set.IsEmpty() {
+			delete(s, group)
+		}
+	}
+}
+
+// of returns a copy of a group's set.
+func (s groupSets) of(group string) *roaring.Bitmap {
+	if s[group] == nil {
+		return roaring.New()
+	}
+	return s[group].Clone()
 }
 
 // concurrencyLimitsOf returns the groups that an agent belongs to in a rollout, each with the number of machines that
@@ -118,13 +145,15 @@ func (x *index) waitForTurn(c candidate) (why api.Wait) {
 		if group == siteGroup+c.site.Name {
 			neighbours = x.ordinalsOf(c.site.Machines)
 		}
-		switch in := x.inspectGroup(a, c.ordinal, group, neighbours); {
-		case a.row.hasShortTurns(group):
-			short := x.waitForShortTurn(c, group, in, limits[group])
+		if a.row.hasShortTurns(group) {
+			short := x.waitForShortTurn(c, group, neighbours, limits[group])
 			if short.Code == waits.Broken {
 				return short
 			}
 			why = cmp.Or(why, short)
+			continue
+		}
+		switch in := x.inspectGroup(a, c.ordinal, group, neighbours); {
 		case len(in.broken) > 0:
 			return waitBehindBroken(a, group, in.broken)
 		case len(in.silent) > 0:
@@ -170,21 +199,15 @@ type groupState struct {
 // are broken, have stopped polling, or are busy with a change. neighbours lists further machines of the same site.
 //
 // A machine that is being changed is busy for all rollouts. A machine that is being observed after a change (soaking)
-// is busy only for rollouts of the same version or, if turns are short, until its turn has ended. An agent that is itself broken does not wait for other broken
-// machines. A rollback waits for a broken machine only if the rollback is meant to repair that machine, or if a
-// rollback broke it.
+// is busy only for rollouts of the same version. An agent that is itself broken does not wait for other broken
+// machines.
 func (x *index) inspectGroup(a *activeRollout, ordinal uint32, group string, neighbours []uint32) groupState {
 	in := groupState{broken: map[string]string{}, busy: map[string]bool{}}
 	artifact := a.row.Artifact
 	repairs := x.needsRepair(a, ordinal)
-	short := a.row.hasShortTurns(group)
-	inGroup := func(groups []string) bool {
-		return slices.ContainsFunc(groups, func(g string) bool {
-			return g == group || (len(neighbours) > 0 && strings.HasPrefix(g, siteGroup))
-		})
-	}
+	inGroup := func(groups []string) bool { return includesGroup(groups, group, neighbours) }
 	broken := func(other uint32, d brokenRow) {
-		if !repairs && (a.row.Kind != api.KindRollback || d.Rollback || a.hasUnfinishedCommand(other)) {
+		if !repairs && a.waitsForBroken(other, d) {
 			in.broken[x.agents[other].id] = x.describeBroken(other, d)
 		}
 	}
@@ -194,8 +217,8 @@ func (x *index) inspectGroup(a *activeRollout, ordinal uint32, group string, nei
 		}
 	}
 	for _, r := range x.active {
-		soaks := (short || r.row.hasSameKindAndVersion(&a.row)) && r.row.closedAt().IsZero()
-		for _, other := range slices.Concat(r.holders[group], neighbours) {
+		soaks := r.row.hasSameKindAndVersion(&a.row) && r.row.closedAt().IsZero()
+		for _, other := range slices.Concat(r.holders.of(group).ToArray(), neighbours) {
 			switch held, id := r.turns[other], x.agents[other].id; {
 			case other == ordinal || !inGroup(held.groups):
 			case held.lost && held.changing:
@@ -205,12 +228,26 @@ func (x *index) inspectGroup(a *activeRollout, ordinal uint32, group string, nei
 			case held.lost || (!held.changing && !soaks):
 			case held.silent:
 				in.silent = append(in.silent, id)
-			case held.changing || held.settling || !short:
+			default:
 				in.busy[id] = true
 			}
 		}
 	}
 	return in
+}
+
+// includesGroup reports whether the groups of a machine include one. If the machine may be among neighbours, any site
+// counts, because its name may have changed.
+func includesGroup(groups []string, group string, neighbours []uint32) bool {
+	return slices.ContainsFunc(groups, func(g string) bool {
+		return g == group || (len(neighbours) > 0 && strings.HasPrefix(g, siteGroup))
+	})
+}
+
+// waitsForBroken reports whether a broken machine holds up the rollout. A rollback waits for it only if the rollback is
+// meant to repair that machine, or if a rollback broke it.
+func (a *activeRollout) waitsForBroken(ordinal uint32, d brokenRow) bool {
+	return a.row.Kind != api.KindRollback || d.Rollback || a.hasUnfinishedCommand(ordinal)
 }
 
 func (x *index) ordinalsOf(ids []string) (all []uint32) {

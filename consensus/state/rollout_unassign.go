@@ -20,7 +20,7 @@ func (e Unassign) apply(t *tx) []*api.Error {
 	if i < 0 {
 		return singleResult(api.Errorf(api.CodeNotFound, "rollout %.128q has no assignment", e.Rollout).WithHint("redflag desired lists what is assigned"))
 	}
-	if r := x.byID[e.Rollout]; r != nil && !r.state.Ended() {
+	if r := x.byID[e.Rollout]; r != nil && !r.state.Ended() && (r.state != api.RolloutRunning || !r.awaitsNoOnlineAgent()) {
 		return singleResult(api.Errorf(api.CodeConflict, "rollout %s is %s", e.Rollout, r.state).WithHint("redflag rollout abort %s stops it", e.Rollout))
 	}
 	t.abortAssignment(x.assignments[i], false)

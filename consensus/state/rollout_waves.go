@@ -106,6 +106,10 @@ func (t *tx) openNextWave(a *activeRollout, p *progressRow) {
 	if p.Wave < len(a.waves) {
 		a.current = roaring.New()
 	}
+	if p.Wave == len(a.waves) && a.row.Preferred != nil { // these sets can be large, and are of no more use
+		a.row.Preferred = nil
+		t.put(idKey(keyRollout, a.row.ID), a.row)
+	}
 	a.rejoinDisplaced(p)
 	t.releaseAgents(a, next)
 }
@@ -224,7 +228,7 @@ func (t *tx) pickAgents(a *activeRollout, from *roaring.Bitmap, n int) *roaring.
 			rest.AndNot(canaries)
 		}
 	}
-	if !a.hasFixedWave() {
+	if !a.hasFixedWave() && (a.wave > 1 || !plan.DefaultWaves) { // a machine with a lasting fault would halt every version
 		broken := x.brokenAgentsFor(&a.row)
 		take(roaring.And(rest, broken))
 		rest.AndNot(broken)
@@ -311,9 +315,10 @@ func (t *tx) evaluateWave(a *activeRollout, p *progressRow) bool {
 	good := wave.Succeeded
 	bad := wave.Failed
 	if limit := plan.MaxFailurePercent; plan.HasFailureLimit() {
-		certain := bad*100 > limit*p.Size
 		tried := good + bad + p.Evidence.Soaking
-		likely := tried >= min(minSample, p.Size) && bad*100 > limit*tried
+		harmed := bad - a.countSwitchedOff(bad, tried)
+		certain := harmed*100 > limit*p.Size
+		likely := tried >= min(minSample, p.Size) && harmed*100 > limit*tried
 		if p.Size > 0 && (certain || likely) {
 			t.haltRollout(a, haltRow{Cause: haltFailed, Wave: p.Wave, Agents: bad, Of: tried, Percent: limit})
 			return false

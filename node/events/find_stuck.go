@@ -156,7 +156,7 @@ func (w *stuckWatch) causeOf(st *state.Machine, r *api.Rollout, all []api.Rollou
 		return stuckWithOther
 	case r.State == api.RolloutPaused && !stoppedWithOriginal(r, all):
 		return stuckPaused
-	case r.State != api.RolloutRunning, r.Kind == api.KindRehearsePatches:
+	case !r.GoesOn(), r.Kind == api.KindRehearsePatches:
 		return ""
 	case !st.UndoneIn(r.ID).IsEmpty():
 		return stuckUndone

@@ -76,8 +76,12 @@ func (pl *Polls) followBreakages(ctx context.Context, seen *api.Presence, report
 	if seen.Protocol < protocol.Repairs {
 		return nil
 	}
-	for _, b := range pl.replica.State().Breakages(seen.AgentID) {
-		works := func(r api.SoakReport) bool { return r.CommandID == b.CommandID && (r.Repaired || r.Problem == "") }
+	st := pl.replica.State()
+	for _, b := range st.Breakages(seen.AgentID) {
+		// A report without a problem answers only silence. Any other fault may be one that the node alone has seen.
+		works := func(r api.SoakReport) bool {
+			return r.CommandID == b.CommandID && (r.Repaired || (b.Lost && r.Problem == "")) && !presence.RestartsInALoop(seen)
+		}
 		switch {
 		case slices.ContainsFunc(reports, works):
 			if _, err := pl.replica.Cluster.Propose(ctx, state.TypeNoteRepair, state.NoteRepair{AgentID: seen.AgentID, CommandID: b.CommandID}); err != nil {
@@ -85,7 +89,9 @@ func (pl *Polls) followBreakages(ctx context.Context, seen *api.Presence, report
 			}
 			pl.log.Info("broken machine works again", telemetry.KeyAgent, seen.AgentID, telemetry.KeyCommand, b.CommandID)
 		case b.KeepsTurn && !slices.Contains(resp.Soak, b.CommandID):
-			resp.Soak = append(resp.Soak, b.CommandID)
+			if c, known := st.Command(b.CommandID); !known || c.State.Terminal() { // or else its result is still to come
+				resp.Soak = append(resp.Soak, b.CommandID)
+			}
 		}
 	}
 	return nil

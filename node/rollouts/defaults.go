@@ -31,9 +31,11 @@ func (ro *Rollouts) completed(ctx context.Context, e state.CreateRollout, member
 	if labels := e.Plan.Waves[0].Labels; labels != nil { // the machines to be drawn follow the canaries
 		from = cmp.Or(calendars.first(st.Selected(api.Selector{Labels: labels}), from), from).Add(time.Duration(e.Plan.Soak))
 	}
+	needed := int(members.GetCardinality())*2*api.SecondWavePercent/100 + api.SecondWaveFrom // with replacements
 	for _, set := range byOpening(calendars, available(members, seen), from) {
-		if encoded, err := state.EncodeAgents(set); err == nil { // the order is only advice
+		if encoded, err := state.EncodeAgents(set); err == nil && needed > 0 { // the order is only advice
 			e.Preferred = append(e.Preferred, encoded)
+			needed -= int(set.GetCardinality())
 		}
 	}
 	return e

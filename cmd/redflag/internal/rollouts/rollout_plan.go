@@ -94,7 +94,9 @@ func (p *planFlags) plan() (api.Plan, error) {
 	}
 	plan.NoSiteLimit = given("per-site") && plan.PerSite == 0
 	plan.NoTurns = plan.NoSiteLimit
-	plan.NoEarlyDownload = given("download-early") && !p.terms.downloadEarly
+	if given("download-early") {
+		plan.DownloadEarly, plan.NoEarlyDownload = p.terms.downloadEarly, !p.terms.downloadEarly
+	}
 	return plan, plan.Validate()
 }
 
