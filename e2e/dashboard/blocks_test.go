@@ -82,7 +82,7 @@ func (b *browser) approvesWithLists(name, machines string) {
 	b.fill("Name", name)
 	b.click("More options")
 	b.click("With if-needed, also reboot if a service still runs replaced code")
-	b.see("--reboot-for-services --")
+	b.see("--reboot-for-services=false")
 	b.fill("Except these packages", "scale,sclae python[2,3]*")
 	b.see("--except scale --except sclae --except 'python[2,3]*'")
 	b.click("Preview")

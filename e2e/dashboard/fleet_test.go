@@ -146,11 +146,13 @@ func (b *browser) approves(m *harness.Mesh) {
 	b.seeRow("2026.10", "none yet")
 }
 
-// installsPatches rolls the set out to two sites, with gates.
+// installsPatches rolls the set out to two sites, with gates, and to both machines although it fails on one.
 func (b *browser) installsPatches(m *harness.Mesh) {
 	b.click("Install…")
 	b.see("command:test -d /usr/share/shop")
 	b.see("2 machines in 1 region")
+	b.click("All machines in one wave")
+	b.fill("Halt if more fail than", "100")
 	b.click("The package manager is not locked")
 	b.click("Retry failures automatically")
 	b.fill("Highest load", "99999")

@@ -35,9 +35,8 @@ func (b *browser) pausesAndResumes(m *harness.Mesh, first *harness.Proc) {
 	b.choose("Artifact", "app")
 	b.choose("Version", "1.1.0")
 	b.click("Every machine")
-	b.see("--wave label:ring=canary")
-	b.refill("Waves", "label:ring=canary, 50%")
-	b.refill("Soak", kb.Backspace)
+	b.see("first label:ring=canary, then the rest (the default)")
+	b.fill("Waves", "label:ring=canary, 50%")
 	b.see("6 machines in 3 regions")
 	b.see("Wave 3, 3 machines") // the forecast and the price arrive later, and move the button
 	b.see("6 machines in 1 site")

@@ -35,7 +35,7 @@ func (b *browser) stopsWhatHasFinished(m *harness.Mesh) {
 	b.shoot("finished-assigned")
 
 	b.click("Roll back…")
-	b.see("The rollback keeps the concurrency limits: 1 per site at a time")
+	b.see("The rollback has concurrency limits: 1 per site at a time")
 	b.click("Drop the concurrency limits")
 	b.click("Let all machines go back now")
 	b.see("--per-site 0 --now")

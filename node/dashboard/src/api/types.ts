@@ -135,11 +135,13 @@ export interface Window { days: number[]; from: number; to: number; zone: string
 export interface WindowExplained { window: Window; open?: boolean; opens?: string }
 export interface Gates { disk_free?: number; load_percent?: number; power?: boolean; battery?: number; package_lock?: boolean; unmetered?: boolean }
 export interface RetryRule { tries: number }
+/** The cluster fills in what a request leaves out, so a 0 means something else than a missing field. */
 export interface Plan {
   waves?: Wave[]; region_order?: string[]; success_percent?: number; max_failure_percent?: number;
   windows?: Window[]; gates?: Gates; retries?: Record<string, RetryRule>; timeout?: string; expiry?: string; soak?: string;
   fetch_ahead?: boolean; fetch_windows?: Window[]; download_early?: boolean; keep_earlier?: boolean; urgent?: boolean;
   per_site?: number; per_label?: Record<string, number>; override_holds_after?: string; no_turns?: boolean; ignore_windows?: boolean; at_once?: boolean;
+  completed?: boolean; default_waves?: boolean; half_site?: boolean;
 }
 export interface Assignment {
   artifact: string; version: string; selector: Selector; rollout: string; since: string; agents: number; current: number; differing: number;
@@ -149,7 +151,7 @@ export interface Desired extends Assignment {
 }
 export interface Price {
   machines: number; bytes: number; sites: SitePrice[]; summary: string; warnings?: string[]; notes?: string[];
-  waves?: WaveForecast[]; end?: string;
+  plan?: Plan; waves?: WaveForecast[]; end?: string;
 }
 /** A missing time means never. */
 export interface WaveForecast { machines: number; not_before?: string }

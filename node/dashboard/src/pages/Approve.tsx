@@ -37,6 +37,7 @@ export function Approve() {
   const [text, setText] = useState({ version: '', to: given.select ?? '', from: '', only: patterned ? given.package ?? '' : '', cve: given.cve ?? '', except: '', older: '', remove: '', release: '' });
   const [on, setOn] = useState(given.security === undefined ? [] : ['security']);
   const [reboot, setReboot] = useState('if-needed');
+  const [forServices, setForServices] = useState(true);
   const [checks, setChecks] = useState<string[]>([]);
   const request: ApprovalRequest = {
     version: text.version.trim() || nextVersion(taken),
@@ -45,7 +46,7 @@ export function Approve() {
       to: parseTerms(text.to), from: parseTerms(text.from),
       only: ticks.only ? ticks.names : splitList(text.only), except: [...(ticks.only ? [] : ticks.names), ...splitList(text.except)],
       cve: splitList(text.cve), 'older-than': text.older.trim() ? [text.older.trim()] : [], 'allow-remove': splitList(text.remove), reboot: [reboot], check: checks,
-      release: splitList(text.release),
+      release: splitList(text.release), ...(!forServices && { 'reboot-for-services': ['false'] }),
     },
   };
   const show = (preview?: string) => navigate({ search: (s) => ({ ...s, preview }) });
@@ -90,9 +91,9 @@ export function Approve() {
               <Card title="Install">
                 <Stack gap="sm">
                   <Select label="Reboot after the install" data={['if-needed', 'never', 'always']} value={reboot} onChange={(v) => setReboot(v ?? reboot)} allowDeselect={false} />
-                  {box('reboot-for-services', 'With if-needed, also reboot if a service still runs replaced code')}
+                  <Checkbox label="With if-needed, also reboot if a service still runs replaced code" checked={forServices} onChange={() => setForServices(!forServices)} />
                   <TagsInput
-                    label="Health checks" description="services (all that were running), unit:NAME, http:URL, tcp:HOST:PORT or command:LINE. If one fails, the machine rolls back."
+                    label="Health checks" description="Besides the check that the running services survive: unit:NAME, http:URL, tcp:HOST:PORT or command:LINE. If one fails, the machine rolls back."
                     value={checks} onChange={setChecks} splitChars={[]}
                   />
                   {box('keep-unused', 'Keep old kernels and packages that become unused')}

@@ -10,16 +10,16 @@ import { Card } from '../ui/Card';
 import { Command } from '../ui/Cli';
 import { ConfirmButton } from '../ui/Confirm';
 import { Denied } from '../ui/Denied';
-import { plural, sentence } from '../ui/format';
+import { plural } from '../ui/format';
 import { newRolloutID } from '../ui/ids';
 import { Page } from '../ui/Page';
-import { termTexts, thresholds, waveRows } from '../ui/Plan';
+import { ChosenPlan } from '../ui/PlanFacts';
 import { PriceSummary, SitePrices, Warnings } from '../ui/Price';
 import { parseTerms, terms } from '../ui/Selectors';
-import { ProblemNote, Settled } from '../ui/Settled';
+import { Settled } from '../ui/Settled';
 import { windowText } from '../ui/window';
-import { Affected, inRegion } from './rollout/Affected';
-import { changesMachines, commandOf, inWaves, isComplete, kinds, requestOf, start } from './rollout/draft';
+import { Affected } from './rollout/Affected';
+import { changesMachines, commandOf, isComplete, kinds, requestOf, start } from './rollout/draft';
 import { AgentFields, PlanFields } from './rollout/Fields';
 import { Forecast } from './rollout/Forecast';
 import { GateFields } from './rollout/Gates';
@@ -35,7 +35,7 @@ export function NewRollout() {
   const scope = useOperator()?.scope;
   const artifacts = useQuery(queries.artifacts());
   const everywhere = useQuery(queries.agentSummary([]));
-  const { draft, set, canaries } = useDraft(start(given), scope);
+  const { draft, set } = useDraft(start(given));
 
   const req = requestOf(draft, id, scope);
   const { selector, plan } = req;
@@ -45,13 +45,12 @@ export function NewRollout() {
   const settledHit = chosen !== '' && chosen === terms(selector).join(' ') && !hit.isPlaceholderData ? hit.data : undefined;
 
   const artifact = artifacts.data?.find((a) => a.name === req.artifact && a.version === req.version);
-  const complete = isComplete(draft) && canaries.known;
-  const ready = complete && (draft.kind !== 'install' || artifact !== undefined) && (settledHit?.agents ?? 0) > 0;
+  const ready = isComplete(draft) && (draft.kind !== 'install' || artifact !== undefined) && (settledHit?.agents ?? 0) > 0;
   const priced = ready && artifact !== undefined;
   const [planned] = useDebouncedValue(JSON.stringify(plan), 500);
   const asked = ready && planned === JSON.stringify(plan);
   const price = useQuery(queries.price(parseTerms(chosen), req, planned, asked));
-  // The question shows the warnings, so it waits for the node's answer. An error is an answer too.
+  // The question shows the plan and the warnings, so it waits for the node's answer. An error is an answer too.
   const previewed = asked && price.isFetched;
   const cli = commandOf(req);
   const question = [kinds.find((k) => k.value === req.kind)?.label, req.artifact ?? plural(settledHit?.agents ?? 0, 'machine'), req.version].filter(Boolean).join(' ');
@@ -61,7 +60,6 @@ export function NewRollout() {
     await navigate({ to: '/rollouts/$id', params: { id } });
   };
 
-  const waves = waveRows(plan, settledHit?.agents ?? 0, inRegion(settledHit)).length;
   if (!may) return <Denied what="New rollout" needs="operator" />;
   return (
     <Page title="New rollout" name="New rollout">
@@ -69,7 +67,7 @@ export function NewRollout() {
         <Stack gap="md">
           <Operation draft={draft} set={set} />
           <AgentFields draft={draft} set={set} regions={everywhere.data?.regions.map((r) => r.region) ?? draft.regions} />
-          <PlanFields draft={draft} set={set} regions={(settledHit ?? everywhere.data)?.regions.map((r) => r.region) ?? draft.order} />
+          <PlanFields draft={draft} set={set} chosen={price.data?.plan} regions={(settledHit ?? everywhere.data)?.regions.map((r) => r.region) ?? draft.order} />
           {changesMachines(draft) && <TimingFields draft={draft} set={set} />}
           <GateFields draft={draft} set={set} />
         </Stack>
@@ -81,10 +79,11 @@ export function NewRollout() {
           )}
           <Stack gap="sm" mt="md">
             {ready && (
-              <Settled query={price} what="the estimated download and the warnings">
+              <Settled query={price} what="the plan, the estimated download and the warnings">
                 {(p) => (
                   <>
                     <Warnings price={p} />
+                    <ChosenPlan price={p} />
                     <Forecast price={p} />
                     {priced && <Title order={3} size="sm">Estimated download</Title>}
                     {priced && <SitePrices price={{ ...p, warnings: undefined }} />}
@@ -92,10 +91,6 @@ export function NewRollout() {
                 )}
               </Settled>
             )}
-            {canaries.missing && draft.artifact === 'patches' && !inWaves(plan) && (
-              <Text size="sm" className="rf-warn">No machine tries these updates before the others. Give one the label ring=canary on the page Machines, or type 1 under Waves.</Text>
-            )}
-            {canaries.error && <ProblemNote title="The canaries are not known" error={canaries.error} />}
             <Command>{cli}</Command>
             <Group justify="flex-end">
               <Button variant="subtle" color="gray" onClick={() => window.history.back()}>Cancel</Button>
@@ -106,12 +101,12 @@ export function NewRollout() {
                   <Stack gap="sm">
                     <Text size="sm">
                       This affects <b>{plural(settledHit?.agents ?? 0, 'machine')}</b> in <b>{plural(settledHit?.regions.length ?? 0, 'region')}</b>
-                      {' '}({settledHit?.regions.map((r) => r.region).join(', ')}), {waves > 1 ? `in ${plural(waves, 'wave')}. ${sentence(thresholds(plan))}` : 'all at once.'}
+                      {' '}({settledHit?.regions.map((r) => r.region).join(', ')}).
                       {plan.windows && ` Only within ${plan.windows.map(windowText).join(' or ')}.`}
-                      {termTexts(plan).length > 0 && ` ${sentence(termTexts(plan).join('; '))}`}
                       {plan.expiry && ` It expires after ${plan.expiry}.`}
                     </Text>
                     {price.data && (priced ? <PriceSummary price={price.data} /> : <Warnings price={price.data} />)}
+                    {price.data && <ChosenPlan price={price.data} />}
                     {price.data && <Forecast price={price.data} />}
                   </Stack>
                 )}

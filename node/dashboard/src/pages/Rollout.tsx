@@ -16,9 +16,10 @@ import { Empty } from '../ui/Empty';
 import { bytes, count, fromNodes, isTime, percent, plain, plural, shortID, words } from '../ui/format';
 import { Page } from '../ui/Page';
 import { Pager } from '../ui/Pager';
-import { gateTerms, termTexts, thresholds, WaveTable } from '../ui/Plan';
+import { gateTerms, WaveTable } from '../ui/Plan';
+import { planFacts } from '../ui/PlanFacts';
 import { Prose } from '../ui/Prose';
-import { failedCommands, failures, finished, isStopped, judged, outcome, rolloutName, works } from '../ui/RolloutTable';
+import { afterDone, failedCommands, failures, finished, isStopped, judged, outcome, rolloutName, works } from '../ui/RolloutTable';
 import { Savings } from '../ui/Savings';
 import { Target } from '../ui/Selectors';
 import { ProblemNote, Settled } from '../ui/Settled';
@@ -89,6 +90,7 @@ function Progress({ rollout: r }: { rollout: Rollout }) {
         </Group>
         <CountsBar counts={counts} total={r.agents} />
         {r.waiting && r.state === 'running' && <Text size="sm" mt={6}>Waiting for <Prose text={r.waiting} /></Text>}
+        {afterDone(r) !== '' && <Text size="sm" mt={6}>All online machines have finished. {afterDone(r)}.</Text>}
         {r.stand_ins && (
           <Text size="sm" mt={6} className="rf-break">
             Stand-ins, which go first with what the canaries could not prove: {r.stand_ins.map((id, i) => <span key={id}>{i > 0 && ', '}<AgentLink id={id} /></span>)}
@@ -127,11 +129,11 @@ function Progress({ rollout: r }: { rollout: Rollout }) {
             ...(r.rollback_of ? [['Rolls back', <Link key="u" to="/rollouts/$id" params={{ id: r.rollback_of }} className="rf-link">{shortID(r.rollback_of)}</Link>] as [string, ReactNode]] : []),
             ...(r.retry_of ? [['Retry of', <Link key="y" to={r.retry_of.includes(':') ? '/commands/$id' : '/rollouts/$id'} params={{ id: r.retry_of }} className="rf-link rf-mono">{r.retry_of}</Link>] as [string, ReactNode]] : []),
             ...(r.follow_up_of && !r.retry_of ? [['Catch-up for', <Link key="f" to="/rollouts/$id" params={{ id: r.follow_up_of }} className="rf-link">{shortID(r.follow_up_of)}</Link>] as [string, ReactNode]] : []),
-            ['Plan', thresholds(r.plan)],
+            ...(r.no_rollback ? [['Rollback', 'not possible, because this version is a point of no return'] as [string, ReactNode]] : []),
+            ...planFacts(r.plan, r.waves),
             ...(r.soaking && r.soak_until ? [['Soak ends', <span key="s"><Ago at={r.soak_until} />, for {plural(r.soaking, 'machine')}</span>] as [string, ReactNode]] : []),
-            ...(r.plan.region_order?.length ? [['Regions first', `${r.plan.region_order.join(', then ')}, then the rest`] as [string, ReactNode]] : []),
+            ...(r.plan.region_order && r.plan.waves ? [['Regions first', `${r.plan.region_order.join(', then ')}, then the rest`] as [string, ReactNode]] : []),
             ...(r.plan.windows?.length ? [['Windows', r.plan.windows.map(windowText).join('; ')] as [string, ReactNode]] : []),
-            ...(termTexts(r.plan).length > 0 ? [['Timing', termTexts(r.plan).join('; ')] as [string, ReactNode]] : []),
             ...(r.ready ? [['Ready to change', `${count(r.ready)} of ${plural(r.agents, 'machine')}`] as [string, ReactNode]] : []),
             ['Gates', gateTerms(r.plan.gates).join(', ') || 'none'],
             ...(isTime(r.expires_at) && works(r) && !r.renews ? [['Expires', <Ago key="x" at={r.expires_at} />] as [string, ReactNode]] : []),

@@ -37,7 +37,7 @@ export function Tasks() {
         <Task title="Look for updates" about="Have machines check now which updates they are missing. This installs nothing."><Scan asked={task === 'scan'} select={task === 'scan' ? select : undefined} /></Task>
         <Task title="Pause a policy" about="Stop the scheduled patching, for example during a holiday, and resume it later."><PolicyList /></Task>
         <Task title="Roll back" about="Return the machines of a rollout to the version before."><RolloutList /></Task>
-        <Task title="Reboot" about="Reboot one machine, or many with one at a time in each site."><Reboot asked={task === 'reboot'} select={select} /></Task>
+        <Task title="Reboot" about="Reboot one machine, or many: canaries first, and half of a site at a time."><Reboot asked={task === 'reboot'} select={select} /></Task>
         {admin && <Task title="Add a machine" about="Get the line that you paste on a new machine."><AddMachines variant="default" /></Task>}
         {admin && <Task title="Replace a machine" about="Let new hardware take the place of a machine, with its name, labels and settings."><ReplaceMachine /></Task>}
         {admin && <Task title="Remove a machine" about="Take a machine out of the fleet, because it is retired or stolen."><RemoveMachine /></Task>}

@@ -8,13 +8,11 @@ import type { Plan, Selector } from '../api/types';
 import { useMay, useOperator } from '../auth/session';
 import { ConfirmButton } from '../ui/Confirm';
 import { plural, some } from '../ui/format';
+import { ChosenPlan } from '../ui/PlanFacts';
 import { Warnings } from '../ui/Price';
 import { parseSelector, parseTerms, terms, withinScope } from '../ui/Selectors';
 import { ProblemNote } from '../ui/Settled';
 import { MachinesField, useMatching } from './MachinesField';
-
-/** careful is the plan for all but one named machine, so that a bad boot stops the rest. */
-const careful: Plan = { waves: [{ agents: 1 }, { percent: 25 }], per_site: 1, max_failure_percent: 10 };
 
 /** Reboot reboots the given machines. Without them its form asks which, beginning with select. */
 export function Reboot({ machines, problem, select = '', ...button }: {
@@ -30,8 +28,7 @@ export function Reboot({ machines, problem, select = '', ...button }: {
   const { matching } = useMatching(typed, machines === undefined);
   const number = machines?.length ?? matching ?? 0;
   const selector = withinScope(machines ? { agents: machines } : parseSelector(parseTerms(typed)), scope);
-  const single = selector.agents?.length === 1;
-  const plan: Plan = { ...(!single && careful), ...(now && { ignore_windows: true }) };
+  const plan: Plan = now ? { ignore_windows: true } : {};
   return (
     <ConfirmButton
       {...button} bounded title={machines?.length ? `Reboot ${some(machines)}?` : 'Reboot machines'} action={number > 0 ? `Reboot ${plural(number, 'machine')}` : 'Reboot'} ready={number > 0}
@@ -45,10 +42,9 @@ export function Reboot({ machines, problem, select = '', ...button }: {
           {problem && <ProblemNote error={problem} />}
           <Text size="sm">
             {now ? 'A machine reboots after its next poll, unless it has a hold, a freeze or a window of its own.' : 'A machine reboots in its next maintenance window. Without windows, it reboots after its next poll.'}
-            {number > 1 && ' One machine goes first. Once it is back, a quarter follows, and then the rest, one at a time in each site.'}
           </Text>
           {mayHurry && <Checkbox label="Do not wait for the maintenance window" checked={now} onChange={() => setNow(!now)} />}
-          {number > 0 && <Obstacles selector={selector} plan={plan} />}
+          {number > 0 && <Preview selector={selector} plan={plan} />}
         </Stack>
       )}
     >
@@ -60,11 +56,11 @@ export function Reboot({ machines, problem, select = '', ...button }: {
 /** mostAsked is the number of names that fit into the address of a request. */
 const mostAsked = 300;
 
-/** Obstacles shows the node's warnings about a reboot, such as a freeze. */
-function Obstacles({ selector, plan }: { selector: Selector; plan: Plan }) {
+/** Preview shows the plan that a reboot will get, and the node's warnings about it, such as a freeze. */
+function Preview({ selector, plan }: { selector: Selector; plan: Plan }) {
   const fits = (selector.agents?.length ?? 0) <= mostAsked;
   const price = useQuery(queries.price(terms(selector), { id: '', kind: 'reboot', selector }, JSON.stringify(plan), fits));
-  if (!fits) return <Text size="sm">With so many names, this form cannot check for holds and freezes. The rollout’s page shows what each machine waits for.</Text>;
+  if (!fits) return <Text size="sm">With so many names, this form cannot check for holds and freezes. Canaries go first, and the rollout’s page shows the plan and what each machine waits for.</Text>;
   if (price.isError) return <ProblemNote error={price.error} />;
-  return price.data ? <Warnings price={price.data} /> : <Text size="sm" c="dimmed">Checking for holds and freezes…</Text>;
+  return price.data ? <><Warnings price={price.data} /><ChosenPlan price={price.data} /></> : <Text size="sm" c="dimmed">Checking for holds and freezes…</Text>;
 }

@@ -7,7 +7,7 @@ import { useMay } from '../auth/session';
 import { WillBlock } from '../ui/Blocks';
 import { ConfirmButton } from '../ui/Confirm';
 import { plural } from '../ui/format';
-import { turnTexts } from '../ui/Plan';
+import { turnTexts } from '../ui/PlanFacts';
 import { assigns, changed, installsSet, isStopped, regionsOf, rolloutName } from '../ui/RolloutTable';
 import { Reach } from '../ui/Selectors';
 
@@ -35,7 +35,8 @@ export function RollBack({ rollout: r, ...button }: { rollout: Rollout } & Butto
   const [noTurns, setNoTurns] = useState(false);
   const [now, setNow] = useState(false);
   const mayHurry = useMay('admin', true);
-  const turns = turnTexts(r.plan);
+  // A rollback inherits the limits that the operator has given, and otherwise gets the default, even if the install had none.
+  const turns = turnTexts({ ...r.plan, half_site: r.plan.per_site === undefined });
   return (
     <ConfirmButton
       {...button} bounded title={`Roll ${rolloutName(r)} back?`} action={changed(r) > 0 ? `Roll back ${plural(changed(r), 'machine')}` : 'Roll back'} danger
@@ -53,7 +54,7 @@ export function RollBack({ rollout: r, ...button }: { rollout: Rollout } & Butto
             {r.plan.windows && ' The rollback does not wait for the windows of this rollout.'}
           </Text>
           {installsSet(r) && <WillBlock />}
-          {turns.length > 0 && <Text size="sm">The rollback keeps the concurrency limits: {turns.join(', ')}.</Text>}
+          {turns.length > 0 && <Text size="sm">The rollback has concurrency limits: {turns.join(', ')}.</Text>}
           {turns.length > 0 && <Checkbox label="Drop the concurrency limits" description="All machines of a site roll back at once." checked={noTurns} onChange={() => setNoTurns(!noTurns)} />}
           <Text size="sm">Broken machines go back at once, and the others in their maintenance windows. A reboot always waits for the window.</Text>
           {mayHurry && <Checkbox label="Let all machines go back now" checked={now} onChange={() => setNow(!now)} />}

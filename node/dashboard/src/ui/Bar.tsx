@@ -43,9 +43,9 @@ export function PartBar({ part, whole, label, warn = false }: { part: number; wh
 }
 
 /** GaugeBar draws successes from the left and failures from the right, with a mark at each threshold. */
-export function GaugeBar({ good, bad, whole, goesOn, halts }: { good: number; bad: number; whole: number; goesOn: number; halts: number }) {
+export function GaugeBar({ good, bad, whole, goesOn, halts = 100 }: { good: number; bad: number; whole: number; goesOn: number; halts?: number }) {
   const share = (n: number) => `${whole > 0 ? Math.min(100, (100 * n) / whole) : 0}%`;
-  const text = `${count(good)} succeeded and ${count(bad)} failed of ${count(whole)}; the next wave opens at ${goesOn} % succeeded${halts > 0 ? `, the rollout halts above ${halts} % failed` : ''}`;
+  const text = `${count(good)} succeeded and ${count(bad)} failed of ${count(whole)}; the next wave opens at ${goesOn} % succeeded${halts < 100 ? `, the rollout halts above ${halts} % failed` : ''}`;
   return (
     <Tooltip label={text}>
       <div className="rf-bar rf-gauge" role="img" aria-label={text}>

@@ -4,7 +4,6 @@ import { bytes, count } from './format';
 import { works } from './RolloutTable';
 import { Status } from './Status';
 import { Table } from './Table';
-import { windowText } from './window';
 
 export const waveText = (w: Wave) => (w.labels ? Object.entries(w.labels).map(([k, v]) => `label:${k}=${v}`).join(' ') : w.percent ? `${w.percent}%` : String(w.agents ?? 0));
 
@@ -28,10 +27,10 @@ export function parseWaves(text: string): Wave[] | undefined {
 
 const released = (w: Wave, total: number) => Math.min(total, w.percent ? Math.ceil((total * w.percent) / 100) : (w.agents ?? 0));
 
-export interface WaveRow { n: number; text: string; agents: number; upTo: number }
+interface WaveRow { n: number; text: string; agents: number; upTo: number }
 
 /** waveRows returns the waves of a plan: its own or one per region, and then the rest. */
-export function waveRows(plan: Plan, total: number, inRegion: (region: string) => number): WaveRow[] {
+function waveRows(plan: Plan, total: number, inRegion: (region: string) => number): WaveRow[] {
   const rows: WaveRow[] = [];
   let labelled = -1; // the number of the last wave by label: its size is not known here, so neither is that of the next
   const add = (text: string, upTo: number) => {
@@ -50,32 +49,10 @@ export function waveRows(plan: Plan, total: number, inRegion: (region: string) =
   return rows;
 }
 
-/** short renders a duration such as 2h0m0s as 2h. */
-const short = (duration: string) => duration.replace(/(?<=\D)0[ms]/g, '');
-
-/** turnTexts describes how many machines of a plan change at a time. */
-export const turnTexts = (p: Plan) => [...(p.per_site ? [['site', p.per_site]] : []), ...Object.entries(p.per_label ?? {})].map(([key, n]) => `${n} per ${key} at a time`);
-
-/** termTexts describes when the machines of a plan fetch and change, where that differs from the default. */
-export function termTexts(p: Plan): string[] {
-  return [
-    p.urgent && 'urgent',
-    p.fetch_ahead && (p.fetch_windows ? `fetches ahead within ${p.fetch_windows.map(windowText).join(' or ')}` : 'fetches ahead'),
-    p.download_early && !p.fetch_ahead && 'downloads before the window',
-    ...turnTexts(p),
-    p.no_turns && turnTexts(p).length === 0 && 'without the concurrency limits of the install',
-    p.keep_earlier && 'keeps earlier versions',
-    p.override_holds_after && `overrides holds after ${short(p.override_holds_after)}`,
-  ].filter((t) => typeof t === 'string');
-}
-
-/** thresholds describes when the next wave opens and when the rollout halts. */
-export function thresholds(p: Plan): string {
-  const failed = p.max_failure_percent ? `more than ${p.max_failure_percent} % of a wave have failed` : '';
-  const time = p.soak && short(p.soak);
-  const soak = time ? ` and stayed healthy for ${time}` : '';
-  if ((p.waves ?? p.region_order ?? []).length === 0) return ['all machines at once', time && `with a soak of ${time}`, failed && `halts when ${failed}`].filter(Boolean).join(', ');
-  return `the next wave opens when ${p.success_percent || 100} % have succeeded${soak}; the rollout halts when a wave finishes below that${failed && `, or when ${failed}`}`;
+/** successNeeded returns the percentage of a wave that must succeed before the next one opens, like Plan.SuccessNeededIn in Go. */
+export function successNeeded(p: Plan, wave: number): number {
+  const areCanaries = wave <= 1 || p.waves?.[wave - 1]?.labels !== undefined;
+  return p.success_percent ?? (areCanaries || !p.completed ? 100 : 90);
 }
 
 export const GB = 10 ** 9;
@@ -88,6 +65,7 @@ export function gateTerms({ disk_free: disk, load_percent: load, ...g }: Gates =
 }
 
 function WaveState({ rollout: r, wave }: { rollout: Rollout; wave: number }) {
+  if (wave === r.wave && r.state === 'done' && r.soaking) return <Status state="waiting" label="soaking" />;
   if (wave === r.wave && r.state === 'done' && r.open_wave.failed > 0) return <Status state="warn" label={`finished, ${count(r.open_wave.failed)} failed`} />;
   if (wave < r.wave || (wave === r.wave && r.state === 'done')) return <Status state="done" label="finished" />;
   if (wave === r.wave) return <Status state={r.state === 'running' && r.wait ? 'waiting' : r.state} label={r.state === 'running' ? (r.soaking ? 'soaking' : 'open') : undefined} />;
@@ -97,7 +75,10 @@ function WaveState({ rollout: r, wave }: { rollout: Rollout; wave: number }) {
 /** WaveTable shows which agents are released, wave by wave. */
 export function WaveTable({ rollout: r }: { rollout: Rollout }) {
   const there = (region: string) => Object.values(r.regions?.find((g) => g.region === region)?.counts ?? {}).reduce((sum, n) => sum + n, 0);
-  const rows = waveRows(r.plan, r.agents, there).map((w) => (w.n === r.wave ? { ...w, agents: r.open_wave.agents, upTo: r.released } : w));
+  // The cluster skips the waves that have no more machines than the canaries before them.
+  const skipped = waveRows(r.plan, r.agents, there).length - r.waves;
+  const waves = r.plan.waves?.toSpliced(r.plan.waves.filter((w) => w.labels).length, skipped);
+  const rows = waveRows({ ...r.plan, waves }, r.agents, there).map((w) => (w.n === r.wave ? { ...w, agents: r.open_wave.agents, upTo: r.released } : w));
   const { wave: at, open_wave: open } = r;
   return (
     <Table
@@ -107,7 +88,7 @@ export function WaveTable({ rollout: r }: { rollout: Rollout }) {
         { name: 'State', cell: (w) => <WaveState rollout={r} wave={w.n} /> },
         {
           name: 'Progress', width: '30%', cell: (w) => w.n === at && (
-            <GaugeBar good={open.succeeded} bad={open.failed} whole={open.agents} goesOn={r.plan.success_percent || 100} halts={r.plan.max_failure_percent ?? 0} />
+            <GaugeBar good={open.succeeded} bad={open.failed} whole={open.agents} goesOn={successNeeded(r.plan, at)} halts={r.plan.max_failure_percent} />
           ),
         },
         { name: 'Up to', cell: (w) => w.text },

@@ -2,7 +2,7 @@ import { Link } from '@tanstack/react-router';
 import type { Rollout } from '../api/types';
 import { Ago } from './Ago';
 import { CountsBar, type ShownCounts } from './Bar';
-import { count, plain, proposal, versionName, words } from './format';
+import { count, plain, plural, proposal, versionName, words } from './format';
 import { Reach } from './Selectors';
 import { Status } from './Status';
 import { Table } from './Table';
@@ -30,11 +30,24 @@ export const installsSet = (r: Rollout) => r.kind === 'install' && r.artifact ==
 
 export const isStopped = (r: Pick<Rollout, 'state'>) => r.state === 'paused' || r.state === 'halted';
 
-/** goesOn reports whether a rollout runs, or waits for an operator. */
-export const goesOn = (r: Pick<Rollout, 'state'>) => r.state === 'running' || isStopped(r);
+export const unfinished = (r: Pick<Rollout, 'counts'>) => (r.counts.pending ?? 0) + (r.counts.leased ?? 0) + (r.counts.running ?? 0);
+
+const hasWorkLeft = (r: Pick<Rollout, 'counts' | 'soaking'>) => unfinished(r) + (r.soaking ?? 0) > 0;
+
+/** goesOn reports whether a rollout runs, waits for an operator, or is done and still watches machines or has commands for offline ones. */
+export const goesOn = (r: Pick<Rollout, 'state' | 'counts' | 'soaking'>) => r.state === 'running' || isStopped(r) || (r.state === 'done' && hasWorkLeft(r));
 
 /** works reports whether a rollout has a command or a soak left. One that is paused or halted may have none. */
-export const works = (r: Rollout) => goesOn(r) && (r.counts.pending ?? 0) + (r.counts.leased ?? 0) + (r.counts.running ?? 0) + (r.soaking ?? 0) > 0;
+export const works = (r: Rollout) => goesOn(r) && hasWorkLeft(r);
+
+/** afterDone says what a rollout that is done still does, or is empty. */
+export function afterDone(r: Rollout): string {
+  if (r.state !== 'done') return '';
+  return [
+    r.soaking && `${plural(r.soaking, 'machine is', 'machines are')} still watched`,
+    unfinished(r) && plural(unfinished(r), 'offline machine follows when it is back', 'offline machines follow when they are back'),
+  ].filter(Boolean).join(', and ');
+}
 
 /** failedCommands counts the agents that a retry would be for. */
 export const failedCommands = (r: Pick<Rollout, 'counts'>) => (r.counts.failed ?? 0) + (r.counts.timed_out ?? 0) + (r.counts.rolled_back ?? 0);
@@ -67,6 +80,12 @@ export function ListedStatus({ rollout }: { rollout: Rollout }) {
   return <Status state={state === 'running' ? 'started' : state} label={words(state)} />;
 }
 
+/** Outlook says in a listing what a rollout waits for, or still does. */
+export function Outlook({ rollout: r }: { rollout: Rollout }) {
+  const text = r.state === 'running' && r.waiting ? `waiting for ${plain(r.waiting)}` : afterDone(r);
+  return text !== '' && <div className="rf-calm rf-break">{text}</div>;
+}
+
 export function RolloutTable({ label, rollouts }: { label: string; rollouts: Rollout[] }) {
   return (
     <Table
@@ -74,7 +93,7 @@ export function RolloutTable({ label, rollouts }: { label: string; rollouts: Rol
       columns={[
         { name: 'Rollout', cell: (r) => <Link to="/rollouts/$id" params={{ id: r.id }} className="rf-link" title={r.id}><b>{rolloutName(r)}</b></Link> },
         { name: 'State', cell: (r) => <ListedStatus rollout={r} /> },
-        { name: 'Progress', fill: true, cell: (r) => <><CountsBar counts={judged(r)} total={r.agents} />{r.state === 'running' && r.waiting && <div className="rf-calm rf-break">waiting for {plain(r.waiting)}</div>}</> },
+        { name: 'Progress', fill: true, cell: (r) => <><CountsBar counts={judged(r)} total={r.agents} /><Outlook rollout={r} /></> },
         { name: 'Finished', right: true, cell: (r) => <span className="rf-nowrap">{count(finished(r))} of {count(r.agents)}</span> },
         { name: 'Failed', right: true, cell: (r) => (failures(r) > 0 ? <span className="rf-bad">{count(failures(r))}</span> : <span className="rf-calm">0</span>) },
         { name: 'To', wide: true, cell: (r) => <Reach selector={r.selector} /> },

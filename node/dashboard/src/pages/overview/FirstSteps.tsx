@@ -43,7 +43,7 @@ function Steps({ agents }: { agents: number }) {
     },
     { what: 'Approve the updates that you want', done: newest !== undefined, action: <Button data-changes component={Link} to="/patches/approve">Approve…</Button> },
     {
-      what: 'Install them; machines with the label ring=canary go first', done: false,
+      what: 'Install them; one machine goes first, or those with the label ring=canary', done: false,
       action: <RollOut variant="filled" select="all" artifact="patches" version={newest?.version}>Install…</RollOut>,
     },
   ];

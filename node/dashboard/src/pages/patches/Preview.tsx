@@ -17,9 +17,12 @@ import { Status } from '../../ui/Status';
 import { Table } from '../../ui/Table';
 import { Notes } from './Notes';
 
+/** switches are the flags that are either on or off. */
+const switches = ['security', 'keep-unused', 'confirmed-only', 'reboot-for-services'];
+
 /** approveCommand returns the command line that does the same as a request. */
 export function approveCommand(req: ApprovalRequest): string {
-  const all = Object.entries(req.flags).map(([name, values]) => (['security', 'keep-unused', 'confirmed-only', 'reboot-for-services'].includes(name) ? ` --${name}` : flags(name, values)));
+  const all = Object.entries(req.flags).map(([name, values]) => (switches.includes(name) ? ` --${name}${values[0] === 'false' ? '=false' : ''}` : flags(name, values)));
   return `redflag patches approve ${shellQuote(req.version)}${all.join('')}`;
 }
 
@@ -123,7 +126,7 @@ function Sign({ approval: { id, request }, packages }: { approval: Approval; pac
   return (
     <Card title={`Sign patch set ${request.version}`}>
       <Stack component="form" gap="sm" maw={520} onSubmit={(e) => { e.preventDefault(); sign.mutate(); }}>
-        <Facts rows={[['Reboot', of('reboot')], ['Health checks', of('check')], ...effects]} />
+        <Facts rows={[['Reboot', of('reboot')], ['Health checks', [...new Set(['services', ...request.flags.check ?? []])].join(', ')], ...effects]} />
         <PassphraseField value={passphrase} set={setPassphrase} />
         {sign.isError && <ProblemNote error={sign.error} />}
         <Group gap="sm">

@@ -9,7 +9,7 @@ import { Card } from '../../ui/Card';
 import { Empty } from '../../ui/Empty';
 import { count, setName } from '../../ui/format';
 import { RollOut } from '../../ui/RollOut';
-import { judged, ListedStatus } from '../../ui/RolloutTable';
+import { judged, ListedStatus, Outlook } from '../../ui/RolloutTable';
 import { Settled } from '../../ui/Settled';
 import { Status } from '../../ui/Status';
 import { Table } from '../../ui/Table';
@@ -57,6 +57,7 @@ function Progress({ rollouts }: { rollouts: Rollout[] }) {
         <Link key={r.id} to="/rollouts/$id" params={{ id: r.id }} className="rf-link">
           <ListedStatus rollout={r} />: {countText(judged(r))}
           <CountsBar counts={judged(r)} total={r.agents} />
+          <Outlook rollout={r} />
         </Link>
       ))}
     </Stack>

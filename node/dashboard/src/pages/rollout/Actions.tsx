@@ -8,9 +8,9 @@ import { abortsOthers, canRollBack, RollBack, useFollow } from '../../tasks/Roll
 import { WillBlock } from '../../ui/Blocks';
 import { ConfirmButton } from '../../ui/Confirm';
 import { plural } from '../../ui/format';
-import { turnTexts } from '../../ui/Plan';
+import { hasOwnTurns } from '../../ui/PlanFacts';
 import { Anyway } from '../../ui/Retry';
-import { assigns, failedCommands, failures, finished, goesOn, installsSet, isStopped, regionsOf, rolloutName, works } from '../../ui/RolloutTable';
+import { assigns, failedCommands, failures, finished, goesOn, installsSet, isStopped, regionsOf, rolloutName, unfinished, works } from '../../ui/RolloutTable';
 import { SeeWhy } from './Stopped';
 
 /** reachOf says what a pause and a resume change. A retry for fewer machines than its original has stands alone. */
@@ -23,7 +23,8 @@ function reachOf(r: Rollout, original: Rollout | undefined): { pause: string; re
   const pause = `No further machine begins to install ${name} until you resume, and new machines get the version before. This also pauses ${together}.`;
   if (first === undefined || r.retry_of === undefined) {
     const releases = blocks ? ' It unblocks the package versions that the stop has blocked, for all sets and policies.' : '';
-    return { pause, blocks, resume: `Once all waves have opened, ${r.no_rollback ? 'machines' : 'new machines and those'} that were off get ${name} too. This also resumes ${together}.${releases}` };
+    const newMachines = blocks && r.no_rollback ? 'new machines, unless it is a release upgrade' : 'new machines';
+    return { pause, blocks, resume: `Once all waves have opened, machines that were off get ${name}, and so do ${newMachines}. This also resumes ${together}.${releases}` };
   }
   if (JSON.stringify(r.selector) !== JSON.stringify(original?.selector)) {
     return {
@@ -39,7 +40,8 @@ export function Actions({ rollout: r }: { rollout: Rollout }) {
   const installs = assigns(r);
   const desired = useQuery({ ...queries.desired(), enabled: installs && r.state === 'done' });
   const assigned = r.state === 'done' && (desired.data ?? []).some((a) => a.rollout === r.id);
-  const live = r.state === 'running' || assigned;
+  const handsOut = r.state === 'running' || (r.state === 'done' && unfinished(r) > 0);
+  const live = handsOut || assigned;
   const original = installs && r.follow_up_of === undefined;
   const name = rolloutName(r);
   const open = r.counts.pending ?? 0;
@@ -48,7 +50,7 @@ export function Actions({ rollout: r }: { rollout: Rollout }) {
   const repeated = useQuery({ ...queries.rollout(r.follow_up_of ?? r.id), enabled: goesOn(r) && r.follow_up_of !== undefined && r.retry_of !== undefined });
   const reach = reachOf(r, repeated.data);
   const halted = r.state === 'halted';
-  const heldBack = installs && r.state === 'running' && r.wait?.code === 'stopped'; // by the rollback of another rollout
+  const heldBack = installs && handsOut && r.wait?.code === 'stopped'; // by the rollback of another rollout
   return (
     <>
       {halted && <SeeWhy rollout={r} />}
@@ -86,15 +88,15 @@ export function Actions({ rollout: r }: { rollout: Rollout }) {
           Resume…
         </ConfirmButton>
       )}
-      {live && !heldBack && turnTexts(r.plan).length > 0 && (
+      {live && !heldBack && (hasOwnTurns(r.plan) || r.wait?.code === 'broken') && (
         <ConfirmButton
           bounded title={`Resume the stopped sites of ${name}?`} action="Resume sites" cli={`redflag rollout resume ${r.id}`} onConfirm={() => change('resume')}
-          body={<Text size="sm">A machine that fails or falls silent during its update stops its site, or the machines with its label. The others then change again, although that machine may still be broken.</Text>}
+          body={<Text size="sm">A machine that fails or falls silent during its update can hold up its site, or the machines with its label. If you resume, the others change although that machine may still be broken.</Text>}
         >
           Resume sites…
         </ConfirmButton>
       )}
-      {(goesOn(r) || assigned) && (
+      {(live || isStopped(r)) && (
         <ConfirmButton
           bounded title={`Abort ${name}?`} action={open + busy > 0 ? `Abort for ${plural(open + busy, 'machine')}` : 'Abort'} danger cli={`redflag rollout abort ${r.id}`} onConfirm={() => change('cancel')}
           body={(
@@ -109,7 +111,7 @@ export function Actions({ rollout: r }: { rollout: Rollout }) {
           Abort…
         </ConfirmButton>
       )}
-      {failedCommands(r) > 0 && (isStopped(r) || !works(r)) && <RetryFailed rollout={r} />}
+      {failedCommands(r) > 0 && (r.state !== 'running' || !works(r)) && <RetryFailed rollout={r} />}
     </>
   );
 }

@@ -7,11 +7,8 @@ import { useSeesAll } from '../../auth/session';
 import { Ago } from '../../ui/Ago';
 import { Facts } from '../../ui/Card';
 import { bytes, count, plural } from '../../ui/format';
-import { waveRows } from '../../ui/Plan';
 import { Table } from '../../ui/Table';
 import { ownZone, windowText, withZone } from '../../ui/window';
-
-export const inRegion = (hit: AgentSummary | undefined) => (region: string) => hit?.regions.find((r) => r.region === region)?.agents ?? 0;
 
 /** Affected shows the agents that a selection affects, when, and how much data their regions will fetch. */
 export function Affected({ hit, artifact: chosen, plan }: { hit: AgentSummary; artifact: Artifact | undefined; plan: Plan }) {
@@ -25,7 +22,6 @@ export function Affected({ hit, artifact: chosen, plan }: { hit: AgentSummary; a
   const have = new Set((health.data ?? []).filter((h) => artifact && h.seeding?.includes(artifact.info_hash)).map((h) => h.region));
   const fetching = hit.regions.filter((r) => !have.has(r.region));
   const order = (region: string) => (plan.region_order?.indexOf(region) ?? -1) >>> 0; // those not named come last
-  const waves = waveRows(plan, hit.agents, inRegion(hit));
   return (
     <Stack gap="sm">
       <Table
@@ -37,17 +33,6 @@ export function Affected({ hit, artifact: chosen, plan }: { hit: AgentSummary; a
           ...(artifact ? [{ name: 'Over the WAN', right: true, cell: (r: { region: string }) => (have.has(r.region) ? <span className="rf-calm">has it</span> : bytes(artifact.length)) }] : []),
         ]}
       />
-      {waves.length > 1 && (
-        <Table
-          label="Waves" rows={waves} rowKey={(w) => String(w.n)}
-          columns={[
-            { name: 'Wave', cell: (w) => <b>{w.n}</b> },
-            { name: 'Up to', cell: (w) => w.text },
-            { name: 'Machines', right: true, cell: (w) => (w.agents > 0 ? count(w.agents) : '') },
-            { name: 'Total', right: true, cell: (w) => (w.upTo > 0 ? count(w.upTo) : '') },
-          ]}
-        />
-      )}
       <Facts rows={[
         ['Total', <b key="a">{plural(hit.agents, 'machine')} in {plural(hit.regions.length, 'region')}</b>],
         ...(silent > 0 ? [['Silent', `${plural(silent, 'machine')} will get the command when polling again`] as [string, string]] : []),

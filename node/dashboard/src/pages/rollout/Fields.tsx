@@ -1,8 +1,11 @@
-import { Checkbox, Group, MultiSelect, NumberInput, SegmentedControl, Stack, TagsInput, TextInput } from '@mantine/core';
+import { Checkbox, MultiSelect, NumberInput, SegmentedControl, SimpleGrid, Stack, TagsInput, TextInput } from '@mantine/core';
+import { useQuery } from '@tanstack/react-query';
+import { queries } from '../../api/queries';
+import type { Plan } from '../../api/types';
 import { Card } from '../../ui/Card';
 import { browserZone as zone } from '../../ui/format';
-import { parseWaves } from '../../ui/Plan';
-import { badDuration, failureLimit, inWaves, planOf, type Fields } from './draft';
+import { shortDuration } from '../../ui/PlanFacts';
+import { badDuration, badSoak, changesMachines, hasThresholds, isOneWave, numberIn, wavesOf, type Fields } from './draft';
 
 /** AgentFields chooses the machines. */
 export function AgentFields({ draft, set, regions }: Fields & { regions: string[] }) {
@@ -38,15 +41,21 @@ export function AgentFields({ draft, set, regions }: Fields & { regions: string[
   );
 }
 
-/** PlanFields chooses the order and the time. */
-export function PlanFields({ draft, set, regions }: Fields & { regions: string[] }) {
+/** PlanFields chooses the order and the time. chosen is the plan that the cluster has completed, once it is known. */
+export function PlanFields({ draft, set, regions, chosen }: Fields & { regions: string[]; chosen: Plan | undefined }) {
+  const regionsAreWaves = draft.order.length > 0 && 'One for each region';
+  const defaultWaves = changesMachines(draft) ? 'Canaries first' : 'One wave';
   return (
     <Card title="Plan">
       <Stack gap="sm">
         <TextInput
-          label="Waves" description="A label, or the total number or share of machines that each wave releases. Empty: all machines at once." placeholder="ring=canary, 10%, 50%"
-          value={draft.waves} onChange={(e) => set({ waves: e.currentTarget.value })} error={parseWaves(draft.waves) === undefined && 'Use labels, numbers of machines or percentages, such as ring=canary, 10, 50%'}
+          label="Waves" description="A label, or the total number or share of machines that each wave releases: ring=canary, 10%, 50%" placeholder={regionsAreWaves || defaultWaves} disabled={isOneWave(draft)}
+          value={isOneWave(draft) ? '100%' : draft.waves} onChange={(e) => set({ waves: e.currentTarget.value })} error={wavesOf(draft) === undefined && 'Use labels, numbers of machines or percentages, such as ring=canary, 10, 50%'}
         />
+        {changesMachines(draft) && (
+          <Checkbox label="All machines in one wave" description="No machine tries the change before the others." checked={draft.oneWave} onChange={() => set({ oneWave: !draft.oneWave })} />
+        )}
+        {hasThresholds(draft) && <Thresholds draft={draft} set={set} chosen={chosen} />}
         <MultiSelect
           label="Order of regions" description="Regions to update first, in this order. Without waves, each region is a wave." placeholder={draft.order.length > 0 ? '' : 'Any order'}
           data={regions} value={draft.order} onChange={(order) => set({ order })}
@@ -63,19 +72,37 @@ export function PlanFields({ draft, set, regions }: Fields & { regions: string[]
           value={draft.expiry} onChange={(e) => set({ expiry: e.currentTarget.value.trim() })} error={badDuration(draft.expiry)}
         />
         <Checkbox label="Retry failures automatically" checked={draft.retry} onChange={() => set({ retry: !draft.retry })} />
-        {inWaves(planOf(draft)) && (
-          <Group grow align="flex-end">
-            <NumberInput label="Open the next wave at" suffix=" %" min={1} max={100} value={draft.success} onChange={(v) => set({ success: Number(v) || 100 })} hideControls />
-            <NumberInput label="Halt if more fail than" description="100: no limit" suffix=" %" min={0} max={100} value={failureLimit(draft)} onChange={(v) => set({ halt: v === '' ? '' : Number(v) })} error={draft.halt === '' && 'Enter a number'} hideControls />
-          </Group>
-        )}
-        {inWaves(planOf(draft)) && (
-          <TextInput
-            label="Soak" description="How long the machines of a wave must stay healthy before the next wave opens. Empty: no wait." placeholder="None; or 30m"
-            value={draft.soak} onChange={(e) => set({ soak: e.currentTarget.value.trim() })} error={badDuration(draft.soak)}
-          />
-        )}
       </Stack>
     </Card>
+  );
+}
+
+const soakSetting = 'rollout.soak';
+
+/** Thresholds chooses when the next wave opens, and when the rollout halts. */
+function Thresholds({ draft, set, chosen }: Fields & { chosen: Plan | undefined }) {
+  const settings = useQuery(queries.settings()).data;
+  const soak = settings?.values?.[soakSetting] ?? settings?.specs.find((s) => s.key === soakSetting)?.default;
+  const hints = changesMachines(draft)
+    ? { soak: shortDuration(soak ?? ''), success: 'Canaries 100 %, later 90 %', halt: `${chosen?.max_failure_percent ?? 10} %` }
+    : { soak: 'None', success: '100 %', halt: 'No limit' };
+  const percent = { suffix: ' %', max: 100, allowDecimal: false, allowNegative: false, hideControls: true };
+  return (
+    <>
+      <TextInput
+        label="Soak" description="How long each machine is watched after its change. The next wave waits for that. 0: not at all." placeholder={hints.soak}
+        value={draft.soak} onChange={(e) => set({ soak: e.currentTarget.value.trim() })} error={badSoak(draft.soak)}
+      />
+      <SimpleGrid cols={{ base: 1, xs: 2 }} spacing="sm">
+        <NumberInput
+          {...percent} label="Open the next wave at" description="Successes in a wave" placeholder={hints.success} min={1} disabled={isOneWave(draft)}
+          value={draft.success ?? ''} onChange={(v) => set({ success: numberIn(v) })}
+        />
+        <NumberInput
+          {...percent} label="Halt if more fail than" description="0: at the first failure. 100: never." placeholder={hints.halt} min={0}
+          value={draft.halt ?? ''} onChange={(v) => set({ halt: numberIn(v) })}
+        />
+      </SimpleGrid>
+    </>
   );
 }

@@ -18,7 +18,7 @@ export function Operation({ draft, set }: Fields) {
       <Stack gap="sm">
         <SegmentedControl aria-label="Kind" value={draft.kind} onChange={(kind) => set({ kind })} data={kinds} />
         {draft.kind === 'scan' && <Text size="sm">Each machine asks its package manager for missing updates. A scan installs nothing.</Text>}
-        {draft.kind === 'reboot' && <Text size="sm">Only agents that run with <span className="rf-mono">--allow-reboot</span> obey. Use waves, so that the machines are not all down at once.</Text>}
+        {draft.kind === 'reboot' && <Text size="sm">Only agents that run with <span className="rf-mono">--allow-reboot</span> obey.</Text>}
         {needsArtifact(draft) && <Settled query={artifacts} what="artifacts">{(list) => <Subject draft={draft} set={set} list={list} />}</Settled>}
         <TextInput label="Reason" description="For the audit log and the report" placeholder="CHG-1042" maxLength={300} value={draft.reason} onChange={(e) => set({ reason: e.currentTarget.value })} />
       </Stack>
@@ -57,7 +57,7 @@ function Signed({ artifact }: { artifact: Artifact | undefined }) {
   const signers = useQuery({ ...queries.signers(), enabled: seesAll }).data;
   if (artifact === undefined || !seesAll) return <Text size="xs" c="dimmed">Health checks and the reboot policy are signed with each version, when it is published or approved.</Text>;
   const custom = Object.values(signers ?? {}).map((role) => role.signed.targets?.[`${artifact.name}/${artifact.version}`]).findLast(Boolean)?.custom;
-  const checks = custom?.install?.checks?.map((c) => `${c.kind}:${c.target}`).join(', ') ?? 'none';
+  const checks = custom?.install?.checks?.map((c) => (c.target ? `${c.kind}:${c.target}` : c.kind)).join(', ') ?? 'none';
   const patches = artifact.name === 'patches';
   return (
     <>

@@ -1,6 +1,6 @@
 import { Checkbox, NumberInput, SimpleGrid, Stack, TagsInput, TextInput } from '@mantine/core';
 import { Card } from '../../ui/Card';
-import { badDuration, badPerLabel, needsArtifact, type Fields } from './draft';
+import { badDuration, badPerLabel, needsArtifact, numberIn, type Fields } from './draft';
 
 /** TimingFields chooses when machines fetch, and how many change together. */
 export function TimingFields({ draft, set }: Fields) {
@@ -32,11 +32,12 @@ export function TimingFields({ draft, set }: Fields) {
         )}
         <SimpleGrid cols={{ base: 1, xs: 2 }} spacing="sm">
           <NumberInput
-            label="Machines per site" description="At a time. A failure stops the site." placeholder="All" min={0} allowDecimal={false} allowNegative={false} hideControls
-            value={draft.perSite || ''} onChange={(v) => set({ perSite: Number(v) })}
+            label="Machines per site" description="At a time; a failure then stops the site. 0: all." placeholder={needsArtifact(draft) && draft.fetchAhead ? 'All' : 'Half of the site'}
+            min={0} allowDecimal={false} allowNegative={false} hideControls
+            value={draft.perSite ?? ''} onChange={(v) => set({ perSite: numberIn(v) })}
           />
           <TagsInput
-            label="Machines per label" description="The same, for each value of a label." placeholder={draft.perLabel.length > 0 ? '' : 'pair=1'}
+            label="Machines per label" description="At a time, for each value of a label." placeholder={draft.perLabel.length > 0 ? '' : 'pair=1'}
             value={draft.perLabel} onChange={(perLabel) => set({ perLabel })} error={badPerLabel(draft.perLabel)} splitChars={[',', ' ']}
           />
         </SimpleGrid>
