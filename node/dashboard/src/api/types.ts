@@ -280,7 +280,7 @@ export interface TufMetadata {
   signed: {
     version: number; expires: string; meta?: Record<string, { version: number }>;
     delegations?: { keys: Record<string, { keytype: string }>; roles?: { name: string; keyids: string[]; threshold: number; paths?: string[] }[] };
-    targets?: Record<string, { custom?: { install?: { reboot?: string; checks?: { kind: string; target: string }[] } } }>;
+    targets?: Record<string, { custom?: { install?: { reboot?: string; check_services?: boolean; checks?: { kind: string; target: string }[] } } }>;
   };
 }
 export interface TufRoot {

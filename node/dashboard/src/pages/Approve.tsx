@@ -96,6 +96,7 @@ export function Approve() {
                     label="Health checks" description="Besides the check that the running services survive: unit:NAME, http:URL, tcp:HOST:PORT or command:LINE. If one fails, the machine rolls back."
                     value={checks} onChange={setChecks} splitChars={[]}
                   />
+                  {box('no-rollback', 'Point of no return: never roll back, even if a check fails')}
                   {box('keep-unused', 'Keep old kernels and packages that become unused')}
                   {field('remove', 'Other packages that may be removed', 'None')}
                   {field('release', 'Upgrade Debian to this release, with no rollback', 'Keep the release; or trixie')}

@@ -18,7 +18,7 @@ import { Table } from '../../ui/Table';
 import { Notes } from './Notes';
 
 /** switches are the flags that are either on or off. */
-const switches = ['security', 'keep-unused', 'confirmed-only', 'reboot-for-services'];
+const switches = ['security', 'keep-unused', 'confirmed-only', 'reboot-for-services', 'no-rollback'];
 
 /** approveCommand returns the command line that does the same as a request. */
 export function approveCommand(req: ApprovalRequest): string {
@@ -120,13 +120,16 @@ function Sign({ approval: { id, request }, packages }: { approval: Approval; pac
   });
   if (!useMay('operator')) return <Text size="sm">This is a preview. An operator without a scope signs the patch set.</Text>;
   const of = (flag: string) => request.flags[flag]?.join(', ') || 'none';
+  const isFinal = Boolean(request.flags['no-rollback'] ?? request.flags.release?.length);
+  const checks = [...new Set([...(isFinal ? [] : ['services']), ...request.flags.check ?? []])];
   const effects: [string, string][] = request.flags.release?.length
-    ? [['Upgrade', `to ${of('release')}, with no rollback`], ['Removals', 'as the dry run lists them']]
+    ? [['Upgrade', `to ${of('release')}`], ['Removals', 'as the dry run lists them']]
     : [['Old kernels, unused packages', request.flags['keep-unused'] ? 'are kept' : 'are removed'], ['Other removals', of('allow-remove')]];
   return (
     <Card title={`Sign patch set ${request.version}`}>
       <Stack component="form" gap="sm" maw={520} onSubmit={(e) => { e.preventDefault(); sign.mutate(); }}>
-        <Facts rows={[['Reboot', of('reboot')], ['Health checks', [...new Set(['services', ...request.flags.check ?? []])].join(', ')], ...effects]} />
+        <Facts rows={[['Reboot', of('reboot')], ['Health checks', checks.join(', ') || 'none'], ...effects]} />
+        {isFinal && <Text size="sm" className="rf-warn">This set is a point of no return: it cannot be rolled back.</Text>}
         <PassphraseField value={passphrase} set={setPassphrase} />
         {sign.isError && <ProblemNote error={sign.error} />}
         <Group gap="sm">

@@ -90,7 +90,7 @@ function Thresholds({ draft, set, chosen }: Fields & { chosen: Plan | undefined 
   return (
     <>
       <TextInput
-        label="Soak" description="How long each machine is watched after its change. The next wave waits for that. 0: not at all." placeholder={hints.soak}
+        label="Soak" description="How long each machine is watched after its change, before the next wave opens. With 0, machines are not watched." placeholder={hints.soak}
         value={draft.soak} onChange={(e) => set({ soak: e.currentTarget.value.trim() })} error={badSoak(draft.soak)}
       />
       <SimpleGrid cols={{ base: 1, xs: 2 }} spacing="sm">

@@ -57,7 +57,8 @@ function Signed({ artifact }: { artifact: Artifact | undefined }) {
   const signers = useQuery({ ...queries.signers(), enabled: seesAll }).data;
   if (artifact === undefined || !seesAll) return <Text size="xs" c="dimmed">Health checks and the reboot policy are signed with each version, when it is published or approved.</Text>;
   const custom = Object.values(signers ?? {}).map((role) => role.signed.targets?.[`${artifact.name}/${artifact.version}`]).findLast(Boolean)?.custom;
-  const checks = custom?.install?.checks?.map((c) => (c.target ? `${c.kind}:${c.target}` : c.kind)).join(', ') ?? 'none';
+  const named = custom?.install?.checks?.map((c) => `${c.kind}:${c.target}`) ?? [];
+  const checks = [...(custom?.install?.check_services ? ['services'] : []), ...named].join(', ') || 'none';
   const patches = artifact.name === 'patches';
   return (
     <>

@@ -32,7 +32,7 @@ export function TimingFields({ draft, set }: Fields) {
         )}
         <SimpleGrid cols={{ base: 1, xs: 2 }} spacing="sm">
           <NumberInput
-            label="Machines per site" description="At a time; a failure then stops the site. 0: all." placeholder={needsArtifact(draft) && draft.fetchAhead ? 'All' : 'Half of the site'}
+            label="Machines per site" description="At a time. 0: no limit." placeholder={needsArtifact(draft) && draft.fetchAhead ? 'All' : 'Half of the site'}
             min={0} allowDecimal={false} allowNegative={false} hideControls
             value={draft.perSite ?? ''} onChange={(v) => set({ perSite: numberIn(v) })}
           />
