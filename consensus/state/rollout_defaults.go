@@ -33,7 +33,7 @@ func (e CreateRollout) WithDefaults(level int) CreateRollout {
 // CompletedPlan returns the plan that a new rollout to members would get.
 func (m *Machine) CompletedPlan(e CreateRollout, members *roaring.Bitmap) *api.Plan {
 	e = e.WithDefaults(m.Level())
-	row := rolloutRow{Kind: e.Kind, Artifact: e.Artifact, Version: e.Version, Plan: e.plan()}
+	row := rolloutRow{Kind: e.Kind, Artifact: e.Artifact, Version: e.Version, Selector: e.Selector, Plan: e.plan()}
 	if e.Defaults {
 		m.mu.RLock()
 		defer m.mu.RUnlock()
@@ -51,7 +51,9 @@ func (x *index) completePlan(r *rolloutRow, members *roaring.Bitmap) {
 	if !isProved && !plan.HasWaves() {
 		plan.Waves, plan.DefaultWaves = x.defaultWaves(members), true
 	}
-	if plan.HasWaves() && !plan.HasFailureLimit() {
+	// A machine that is named alone has nobody behind it. A halt would only stop the version's other rollouts, and the retry.
+	isAlone := plan.DefaultWaves && len(r.Selector.Agents) == 1
+	if plan.HasWaves() && !isAlone && !plan.HasFailureLimit() {
 		plan.MaxFailurePercent = plan.DefaultFailureLimit()
 	}
 	if !plan.NoSoak {

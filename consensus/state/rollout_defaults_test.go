@@ -284,3 +284,14 @@ func TestLaterWaveDoesWithoutTheNeighbourOfABrokenMachine(t *testing.T) {
 	}
 	require.Equal(t, 3, r.shown().Wave)
 }
+
+func TestOnlyARolloutThatCanReachOthersHalts(t *testing.T) {
+	for want, to := range map[api.RolloutState]api.Selector{api.RolloutDone: {Agents: []string{agentName(0)}}, api.RolloutHalted: {All: true}} {
+		r := held(t, 1)
+		e := plain(api.Plan{})
+		e.Selector = to
+		r.must(e)
+		r.installs(0, api.StateRolledBack, api.ErrorHealth)
+		require.Equal(t, want, r.shown().State)
+	}
+}

@@ -105,7 +105,7 @@ func (b *browser) failsAndRetries(m *harness.Mesh) {
 	b.click("Retry…")
 	b.excuse("status of 409")
 	b.confirm("Retry on 1 machine")
-	b.see("Nothing was retried, because rollout")
+	b.see("another rollout of this version has halted")
 	b.click("Also if the version is stopped")
 	b.see("--anyway")
 	b.confirm("Retry on 1 machine")

@@ -41,10 +41,7 @@ func (r *PrivateRoot) Payload(content string) string {
 // command when it is finished.
 func (r *PrivateRoot) RollOut(name, version string, flags ...string) Command {
 	r.T.Helper()
-	made := r.Finish(append([]string{
-		"rollout", "create", name, "--version", version, "--to", "agent:" + r.Agent, "--no-retry",
-		"--max-failure-ratio", "100", // a halt would block the version for other tests of the cluster
-	}, flags...)...)
+	made := r.Finish(append([]string{"rollout", "create", name, "--version", version, "--to", "agent:" + r.Agent, "--no-retry"}, flags...)...)
 	return r.CommandOf(made, r.Agent)
 }
 
