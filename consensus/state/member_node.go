@@ -6,8 +6,8 @@ import (
 	"redflag/api"
 )
 
-// PutNode adds a node to the cluster, or changes the address, region or voting right of an existing one. Every new
-// node but the first needs a token. An ID that belongs to an agent, or to a node with another key, is a conflict. An
+// PutNode adds a node to the cluster, or changes the address, region, machine or voting right of an existing one. Every
+// new node but the first needs a token. An ID that belongs to an agent, or to a node with another key, is a conflict. An
 // entry with a token never changes an existing node, because any node can propose such an entry.
 type PutNode struct {
 	Node            api.Node `cbor:"1,keyasint"`
@@ -17,9 +17,19 @@ type PutNode struct {
 
 func (PutNode) entryType() EntryType { return TypePutNode }
 
+func (e PutNode) level() int {
+	if e.Node.Machine != "" {
+		return Level
+	}
+	return Floor
+}
+
 func (e PutNode) apply(t *tx) []*api.Error { return singleResult(e.put(t)) }
 
 func (e PutNode) put(t *tx) *api.Error {
+	if !t.hasNewRules() || e.TokenID != "" { // only the node itself says on which machine it runs
+		e.Node.Machine = ""
+	}
 	if err := e.validate(); err != nil {
 		return err
 	}
@@ -36,6 +46,7 @@ func (e PutNode) put(t *tx) *api.Error {
 		have.Region = e.Node.Region
 		have.MeshAddr = e.Node.MeshAddr
 		have.NonVoter = e.Node.NonVoter
+		have.Machine = e.Node.Machine
 		t.put(key, have)
 		return nil
 	}
@@ -93,6 +104,9 @@ func (e PutNode) validate() *api.Error {
 	if e.Node.MeshAddr == "" || len(e.Node.MeshAddr) > maxAddress {
 		return api.Errorf(api.CodeInvalid, "node %s needs a mesh address", e.Node.ID).
 			WithHint("use host:port, %d bytes at most", maxAddress)
+	}
+	if e.Node.Machine != "" && !api.ValidSHA256(e.Node.Machine) {
+		return api.Errorf(api.CodeInvalid, "the machine of node %s is not a SHA-256 in lower-case hex", e.Node.ID)
 	}
 	return checkKeyID(e.Node.KeyID)
 }
