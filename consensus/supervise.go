@@ -73,6 +73,11 @@ func (c *Cluster) Stats() Stats {
 	return s
 }
 
+// KeepsUp reports whether a node with these Stats hears from the leader, and has nearly all of the log up to an index.
+func (c *Cluster) KeepsUp(s Stats, index uint64) bool {
+	return s.LastContact < c.cfg.Timeout && s.LastIndex+maxTrailing >= index
+}
+
 // Supervise runs on the leader until ctx ends. Within the policy, it promotes new
 // nodes to voters, demotes nodes that must not vote, moves leadership to the
 // preferred region and removes dead nodes.

@@ -59,6 +59,8 @@ type Config struct {
 	Debug bool
 	// Version is the version of this binary.
 	Version string
+	// Machine is what an agent on the same machine has as api.Agent.Machine, or "" if that is not known.
+	Machine string
 	// LogOutput is the output of Logger. The node reads its own log lines from it, so that
 	// redflag logs finds them. If it is nil, they are only where Logger writes them.
 	LogOutput *telemetry.Output

@@ -220,6 +220,7 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 	n.nodes = nodes.New(nodes.Config{
 		Self: api.Node{
 			ID: n.self.ID, Region: n.self.Region, MeshAddr: n.self.MeshAddr, KeyID: n.identity.Credentials().KeyID(), NonVoter: n.cfg.NonVoter,
+			Machine: n.cfg.Machine,
 		},
 		Replica: n.replica, Gossip: g, HTTP: n.http, FirstNodes: n.identity.FirstNodes, Audit: n.audit, Logger: n.log,
 	})
@@ -348,7 +349,7 @@ func (n *Node) runParts(ctx context.Context, apiLn net.Listener) error {
 		n.followSettings, n.swarms.FollowSite, n.sweep,
 		n.payloads.Run, n.payloads.ServePlain, n.search.Run, n.patchsets.Run, n.images.Run, n.deltas.Run,
 		n.copier.Run, n.sites.Run, n.changelogs.Run, n.compliance.Run, n.expireObservations,
-		n.nodes.AnnounceAddress, n.nodes.KeepGossiping,
+		n.nodes.AnnounceSelf, n.nodes.KeepGossiping,
 		func(ctx context.Context) error { return n.nodes.GossipLoad(ctx, n.polls.Load) },
 		n.health.Run, n.rollouts.KeepHistory,
 		n.logs.Run, n.logs.KeepOwn, n.logs.Trim,

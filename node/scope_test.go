@@ -231,8 +231,10 @@ func TestCustomersSeeOnlyTheirOwn(t *testing.T) {
 	r.do("/v1/acceptances", api.AcceptRequest{Packages: []string{"driver"}, Selector: both, Reason: "rival says so", Exclude: true}, nil)
 	r.do("/v1/rollouts", api.CreateRolloutRequest{ID: "both", Kind: api.KindScan, Selector: both, Reason: "for rival", Plan: api.Plan{PerSite: 1}}, nil)
 	r.do("/v1/rollouts/both/pause", map[string]string{"reason": "rival is down"}, nil)
-	for i, reason := range []string{"rival-3 of site hq has the turn", "the rollout is paused: rival is down"} { // as released agents repeat them
-		m := own[i+1]
+	for i, reason := range []string{ // as released agents repeat them
+		"it runs a voting node, and the voting node rival is not up", "rival-3 of site hq has the turn", "the rollout is paused: rival is down",
+	} {
+		m := own[i]
 		m.poll(api.PollRequest{Progress: []api.Progress{{CommandID: "both:" + m.id, Phase: api.PhaseWaiting, Waiting: reason}}})
 		line := fmt.Appendf(nil, `{"command":"both:%s","reason":%q}`, m.id, reason)
 		require.True(t, view.Of(web.WithScope(t.Context(), &scope), r.node.replica).Hides(api.LogLine{Source: m.id, Line: line}))

@@ -76,7 +76,8 @@ func (x *index) waitForShortTurn(c candidate, group string, neighbours []uint32,
 		}
 		return waitBehindMachine(waits.Turn, x.agents[holders.Minimum()].id, group, what)
 	case group == voterGroup && c.site.Absent != "":
-		return waits.Because(waits.Turn, "it runs a voting node, and the voting node "+c.site.Absent+" is not up")
+		return waits.Because(waits.Turn, "it runs a voting node, and the voting node "+c.site.Absent+
+			" is not up; repair that node or, if it is lost for good: redflag nodes remove "+c.site.Absent)
 	}
 	return api.Wait{}
 }

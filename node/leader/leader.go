@@ -133,17 +133,14 @@ func (l *Leader) supervision(ctx context.Context) consensus.Supervision {
 		Members: l.servers,
 		Policy:  l.policy,
 		Stats: func(ctx context.Context, m consensus.Member) (s consensus.Stats, err error) {
-			err = l.nodes.Client(m.Addr).Do(ctx, http.MethodGet, PathStats, nil, &s)
+			err = l.nodes.Client(m.Addr).Do(ctx, http.MethodGet, nodes.PathStats, nil, &s)
 			return s, err
 		},
 		Remove: func(id string) { go l.removeDead(ctx, id) },
 	}
 }
 
-// PathStats is the route that returns a node's position in the Raft log.
-const PathStats = "/v1/mesh/stats"
-
-// Stats tells the leader this node's position in the Raft log.
+// Stats tells another node this node's position in the Raft log.
 func (l *Leader) Stats(*http.Request) (any, error) { return l.replica.Cluster.Stats(), nil }
 
 func (l *Leader) policy() consensus.Policy {

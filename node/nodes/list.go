@@ -102,23 +102,27 @@ func (n *Nodes) Remove(r *http.Request) (any, error) {
 	return nil, nil
 }
 
-// AnnounceAddress records this node's mesh address, its region, and whether it may vote, if the replicated
+// AnnounceSelf records this node's mesh address, its region, its machine, and whether it may vote, if the replicated
 // state has something else. No other node can do that for it. A node that comes back at another
 // address hears of no leader, which still uses the old one. So it sends the change to every
 // node, and the leader among them accepts it.
-func (n *Nodes) AnnounceAddress(ctx context.Context) error {
-	for wait := time.Duration(0); ; wait = time.Second {
-		if !backoff.Sleep(ctx, wait) {
-			return nil
+func (n *Nodes) AnnounceSelf(ctx context.Context) error {
+	for round := range n.replica.Rounds(ctx, time.Second) {
+		self, st := n.self, n.replica.State()
+		if st.IsTooNewChange(state.PutNode{Node: self}) {
+			self.Machine = "" // it follows when the log level rises
 		}
-		known, ok := n.replica.State().Node(n.self.ID)
-		if ok && known.MeshAddr == n.self.MeshAddr && known.Region == n.self.Region && known.NonVoter == n.self.NonVoter {
-			return nil
-		}
-		if err := n.announce(ctx, state.PutNode{Node: n.self}); err != nil {
-			n.log.Debug("address not announced", telemetry.KeyError, err)
+		known, ok := st.Node(self.ID)
+		if !ok || known.MeshAddr != self.MeshAddr || known.Region != self.Region || known.NonVoter != self.NonVoter || known.Machine != self.Machine {
+			round.Again()
+			if err := n.announce(ctx, state.PutNode{Node: self}); err != nil {
+				n.log.Debug("address not announced", telemetry.KeyError, err)
+			}
+		} else if self.Machine == n.self.Machine {
+			break
 		}
 	}
+	return nil
 }
 
 func (n *Nodes) announce(ctx context.Context, moved state.PutNode) error {

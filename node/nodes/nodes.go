@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sync/singleflight"
 
 	"redflag/api"
 	"redflag/internal/base/backoff"
@@ -34,6 +35,8 @@ type Nodes struct {
 	self       api.Node
 	audit      *access.Audit
 	log        hclog.Logger
+	resolver   resolver
+	asking     singleflight.Group // see FirstAbsent
 }
 
 // Config configures Nodes. Every field is required.
@@ -45,7 +48,7 @@ type Config struct {
 	// FirstNodes returns the mesh addresses of other nodes for the time before this
 	// node has a replicated state.
 	FirstNodes func() []string
-	// Self describes this node: its ID, region, address, key and whether it may vote.
+	// Self describes this node: its ID, region, address, key, machine and whether it may vote.
 	Self   api.Node
 	Audit  *access.Audit
 	Logger hclog.Logger

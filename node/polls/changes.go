@@ -9,6 +9,7 @@ import (
 	"redflag/api"
 	"redflag/consensus/state"
 	"redflag/internal/wire/waits"
+	"redflag/node/nodes"
 	"redflag/node/sites"
 	"redflag/p2p/peers"
 )
@@ -17,8 +18,8 @@ import (
 const maxChanges = 8
 
 // turnSite returns the site in which an agent takes turns: that of package sites, or where that knows no network,
-// the address that it polls from.
-func (pl *Polls) turnSite(agent *api.Agent, addr string) state.Site {
+// the address that it polls from. If the machine runs a voting node, turnSite asks the other voters whether they are up.
+func (pl *Polls) turnSite(ctx context.Context, agent *api.Agent, addr string, req *request) state.Site {
 	site, located := pl.sites.ForTurns(agent)
 	if !located {
 		host, _, _ := net.SplitHostPort(addr)
@@ -26,6 +27,13 @@ func (pl *Polls) turnSite(agent *api.Agent, addr string) state.Site {
 	}
 	if pl.replica.State().Level() <= state.Floor { // the entries of that level have only the name
 		return state.Site{Name: site.Name, Machines: site.Machines}
+	}
+	machine := nodes.Machine{ID: req.Trust.Machine, From: addr} // the agent may have enrolled without an ID
+	if req.Link != nil {
+		machine.Addrs = req.Link.Addrs
+	}
+	if others := pl.nodes.VotersBeside(ctx, machine); len(others) > 0 {
+		site.Voter, site.Absent = true, pl.nodes.FirstAbsent(ctx, others)
 	}
 	return site
 }

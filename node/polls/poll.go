@@ -182,7 +182,11 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 		hasDataCap: resp.Allowance != nil, isPlainFile: pl.metadata.IsPlainFile, awaitsFirstWave: st.AwaitsFirstWave,
 		expiryOf: st.ExpiryOf, nextOpenings: &pl.nextOpenings, timed: openings{},
 	}
-	announces, site, turnSoon := g.announces(), pl.turnSite(&self, r.RemoteAddr), false
+	announces, turnSoon := g.announces(), false
+	var site state.Site // an agent without commands needs none
+	if len(req.Progress) > 0 {
+		site = pl.turnSite(ctx, &self, r.RemoteAddr, req)
+	}
 	if announces {
 		if turnSoon, err = pl.takeChanges(ctx, g, site, req.Progress, &resp); err != nil {
 			return nil, err
@@ -197,6 +201,9 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	}
 	pl.converge(ctx, seen, true)
 	due, waiting := pl.replica.State().DueCommands(id.ID, req.Held, seen.LastPoll, g.closed, maxCommands)
+	if len(req.Progress) == 0 && len(due)+len(waiting) > 0 {
+		site = pl.turnSite(ctx, &self, r.RemoteAddr, req)
+	}
 	if !announces {
 		var noTurn []api.Waiting
 		due, noTurn = pl.holdForTurns(due, site)

@@ -113,6 +113,7 @@ var withheldPhrases = []struct {
 	{"is blocked, because", waits.Blocked},
 	{"to go on without it", waits.Broken},
 	{"has the turn", waits.Turn},
+	{"runs a voting node", waits.Turn},
 }
 
 // codeOf returns the code of a reason that comes without one, as in a log line, if Wait may withhold that reason.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"redflag/agent/cluster/identity"
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/fleet"
@@ -44,7 +45,7 @@ can download. redflag artifacts torrent writes the .torrent file that clients ne
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			relaxTimers()
 			allowHugePages := avoidHugePages()
-			cfg.Version = cmd.Root().Version
+			cfg.Version, cfg.Machine = cmd.Root().Version, identity.MachineID()
 			cfg.LogOutput = telemetry.NewOutput(os.Stderr)
 			cfg.Logger = telemetry.NewLogger("node", cfg.LogOutput, cfg.Debug, telemetry.KeyNode, cfg.ID, telemetry.KeyRegion, cfg.Region)
 			outbound.PrepareProxies(func(text string) { cfg.Logger.Warn("misleading configuration", "warning", text) })
