@@ -19,6 +19,8 @@ import (
 const (
 	// probeTimeout limits each probe of the machine's network.
 	probeTimeout = 5 * time.Second
+	// neighbourTimeout is how long a change waits for a neighbour that may be switched off.
+	neighbourTimeout = 2 * time.Second
 	// reachTimeout limits one try to reach the nodes. A handshake by satellite takes seconds.
 	reachTimeout = 30 * time.Second
 )
@@ -87,6 +89,13 @@ func (p *Probe) Await(ctx context.Context, within, pause time.Duration) bool {
 
 // Look returns what works now.
 func (p *Probe) Look(ctx context.Context) (n Network) {
+	neighbours := make(chan []string, 1)
+	go func() {
+		witnesses := p.Neighbours.Witnesses(ctx)
+		ctx, cancel := context.WithTimeout(ctx, neighbourTimeout)
+		defer cancel()
+		neighbours <- filter(ctx, witnesses, p.accepts)
+	}()
 	host, port, _ := net.SplitHostPort(p.Nodes.FirstHop()) // without an address only neighbours are left to look at
 	for _, addr := range p.resolve(ctx, host) {
 		n.Hop, _ = netip.ParseAddrPort(net.JoinHostPort(addr.Unmap().String(), port))
@@ -98,7 +107,7 @@ func (p *Probe) Look(ctx context.Context) (n Network) {
 	if _, err := netip.ParseAddr(host); err != nil && n.Hop.IsValid() {
 		n.Name = host
 	}
-	n.Neighbours = filter(ctx, p.Neighbours.Witnesses(ctx), p.accepts)
+	n.Neighbours = <-neighbours
 	return n
 }
 
