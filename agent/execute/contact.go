@@ -180,7 +180,7 @@ func (e *Executor) shouldRollBackNow(ctx context.Context, t *task, loss *contact
 	switch lasts := time.Since(t.Contact.LostAt); {
 	case lasts >= longLoss:
 		return true
-	case lasts < t.Contact.Patience || loss.Faint:
+	case lasts < t.Contact.Patience || loss.Faint || (loss.Doubtful && t.runsOnce()):
 		return false
 	case !t.Contact.Overdue:
 		return true
@@ -190,6 +190,9 @@ func (e *Executor) shouldRollBackNow(ctx context.Context, t *task, loss *contact
 	hold, err := e.askHooks(ctx, t)
 	return hold == nil && err == nil
 }
+
+// runsOnce reports whether a task's install must not be repeated after an outage, because it may migrate data and is not undone.
+func (t *task) runsOnce() bool { return t.Install.MustStay() && !installsPatchSet(t.Entry) }
 
 // blocksAnotherChange reports whether another command that would change the machine is waiting for this task.
 func (e *Executor) blocksAnotherChange(t *task) bool {
@@ -220,7 +223,7 @@ func (e *Executor) blameChangeOrOutage(t *task, err error) error {
 	if err == nil || c == nil || c.Cause == nil || t.Install.Stage != install.StageCleaning {
 		return err
 	}
-	if t.Install.Stuck != "" && !c.Cause.Doubtful { // somebody may repair the machine, and a second try would hide that
+	if t.Install.Stuck != "" && (!c.Cause.Doubtful || t.runsOnce()) { // somebody may repair the machine, and a second try would hide that
 		return err
 	}
 	if c.UndoneAt.IsZero() {

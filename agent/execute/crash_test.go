@@ -20,6 +20,7 @@ import (
 	"redflag/agent/host/versions"
 	"redflag/agent/install"
 	"redflag/agent/install/installtest"
+	"redflag/agent/journal"
 	"redflag/agent/packages"
 	"redflag/api"
 	"redflag/internal/testing/tier"
@@ -240,6 +241,20 @@ func (s subject) start(t *testing.T, b installtest.Box, shelf *shelf, step func(
 	t.Helper()
 	j := testJournal(t, b.Path("journal.db"))
 	defer func() { require.NoError(t, j.Close()) }()
+	e := boxExecutor(t, b, j, shelf)
+	e.engine.OnStep(step)
+	for en := next(t, j); en != nil; en = next(t, j) {
+		if err := e.carryOut(t.Context(), en); err != nil {
+			return api.Report{}, err
+		}
+	}
+	reports := outbox(t, j)
+	return reports[len(reports)-1], nil
+}
+
+// boxExecutor returns the executor of an agent that starts now.
+func boxExecutor(t *testing.T, b installtest.Box, j *journal.Journal, shelf *shelf) *Executor {
+	t.Helper()
 	store, err := versions.Open(b.Path("artifacts"))
 	require.NoError(t, err)
 	exe := b.Path("base")
@@ -252,14 +267,7 @@ func (s subject) start(t *testing.T, b installtest.Box, shelf *shelf, step func(
 		Polled: func(context.Context) error { return nil },
 	})
 	e.system = packages.With(&system.System{Root: b.Dir}) // a scan of the real machine takes seconds
-	e.engine.OnStep(step)
-	for en := next(t, j); en != nil; en = next(t, j) {
-		if err := e.carryOut(t.Context(), en); err != nil {
-			return api.Report{}, err
-		}
-	}
-	reports := outbox(t, j)
-	return reports[len(reports)-1], nil
+	return e
 }
 
 // killed runs the test in a child process. It reports whether that process was killed at

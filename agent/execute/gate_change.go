@@ -32,7 +32,7 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 	if e.plannedWithOtherExclusions(t) { // the nodes' answer may have changed the excluded packages
 		return e.postponeChange(t)
 	}
-	if first && t.cmd.Soaks {
+	if first && (t.cmd.Soaks || t.terms.Turn) { // a machine that breaks keeps its turn until all this runs again
 		t.Soak = soak.Begin(e.runningWorkloads(ctx, t)) // saved to the journal with the step
 	}
 	e.awaitScansAndChecks()
@@ -51,7 +51,7 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 	if step == api.PhaseRebooting {
 		e.recordServicesNotEnabled(ctx, t)
 	}
-	t.BeganEarly = step != api.PhaseRebooting && e.beginsAtOnce(t) && !e.windowOpen(t) // saved to the journal with the step
+	t.BeganEarly = step != api.PhaseRebooting && (e.beginsAtOnce(t) || e.ignoresWindows(t)) && !e.windowOpen(t) // saved to the journal with the step
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if ctx.Err() != nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"redflag/agent/host/workloads"
@@ -15,12 +16,12 @@ import (
 	"redflag/internal/wire/failures"
 )
 
-// A repair is an automatic rollback of a patch set that has broken services. The agent adds the repair to its own journal, so the
+// A repair is an automatic rollback of an update that has broken the machine. The agent adds the repair to its own journal, so the
 // repair survives a crash, and the machine's owner can postpone it like any command. A repair needs no node, and only its reboot
 // waits for the maintenance window. If the window is closed, the repair keeps the running kernel. A second repair removes that
 // kernel in the window.
 
-// queueRollback adds a rollback command to the agent's own journal, for the patch set that the command "of" has installed.
+// queueRollback adds a rollback command to the agent's own journal, for the update that the command "of" has installed.
 func (e *Executor) queueRollback(of *api.Command, r journal.Repair) error {
 	cmd := api.Command{
 		Kind: api.KindRollback, Artifact: of.Artifact, Undoes: cmp.Or(of.Undoes, of.Version), Windows: of.Windows, CorrelationID: of.CorrelationID,
@@ -29,29 +30,108 @@ func (e *Executor) queueRollback(of *api.Command, r journal.Repair) error {
 	return e.journal.AddRepair(cmd, r)
 }
 
-// rollBackAfterSoak starts the rollback of a patch set that has failed its soak (the health checks after the install), if the set
-// asks for such a rollback. It returns a text with the problem and the rollback's state so far, so that the rollout can halt
-// before the rollback ends.
-func (e *Executor) rollBackAfterSoak(s *activeSoak) string {
+// updateOf returns how messages call what a command has installed.
+func updateOf(cmd *api.Command) string {
+	if cmd.Artifact == api.PatchesArtifact {
+		return "the set"
+	}
+	return "the update"
+}
+
+// notUndone returns the sentence that says why the machine has left the update of a command in place.
+func notUndone(cmd *api.Command, why error) string {
+	return "the machine has not undone " + updateOf(cmd) + ", because " + why.Error()
+}
+
+var errFollowed = errors.New("another one has followed it")
+
+// callsForRepair reports whether a failed soak is the fault of an install that the machine should undo. A patch set must ask
+// for that.
+func (s *activeSoak) callsForRepair() bool {
 	done := s.entry.Install
-	installed := installsPatchSet(s.entry) && done.Begun() && !done.Empty && !done.Upgrade
-	if s.Victims == nil || !installed || !done.New.Install.CheckServices {
-		return s.Problem
+	installs := s.entry.Command.Kind == api.KindInstall || s.entry.Command.Kind == api.KindUpdateAgent
+	if s.Victims == nil || !installs || !done.Begun() {
+		return false
 	}
-	r := journal.Repair{Of: s.entry.Command.ID, Problem: s.Problem, Victims: s.Victims}
-	en, err := e.journal.Get(r.ID())
-	if err == nil && en == nil {
-		err = e.queueRollback(&s.entry.Command, r)
+	return !installsPatchSet(s.entry) || (done.New.Install.CheckServices && !done.Empty && !done.Upgrade)
+}
+
+// planRepair decides on the repair after a soak has just failed. If the update has to stay, it adds the reason to the problem.
+func (e *Executor) planRepair(ctx context.Context, s *activeSoak) {
+	if !s.callsForRepair() {
+		return
 	}
-	switch {
-	case err != nil:
-		return s.Problem + "; the machine could not undo the set: " + err.Error()
-	case en == nil || en.Final == nil:
-		return s.Problem + "; " + failures.RepairBegun
-	case en.Repair == nil: // the rollback has restored an agent that records no outcome
-		return s.Problem
+	done := s.entry.Install
+	why := errFollowed
+	if !e.isUndone(s.entry) {
+		why = e.engine.CheckUndo(ctx, *done)
 	}
-	return s.Problem + "; " + en.Repair.Outcome
+	if why != nil {
+		s.Problem += "; " + notUndone(&s.entry.Command, why)
+		return
+	}
+	s.repair = &journal.Repair{Of: s.entry.Command.ID, Problem: s.Problem, Victims: s.Victims, Removes: done.IsFirst()}
+}
+
+// isUndone reports whether the machine no longer has the version that a command has installed, or has never had it.
+func (e *Executor) isUndone(en *journal.Entry) bool {
+	if en.Install == nil {
+		return !en.Irreversible()
+	}
+	cur, err := e.versions.Current(en.Command.Artifact)
+	return err == nil && (cur == nil || cur.Version != en.Install.New.Version)
+}
+
+// followRepair queues the repair that a soak has planned. It returns a text with the problem and the repair's state so far, so
+// that the rollout can halt before the repair ends, and whether a part of the repair is still to come.
+func (e *Executor) followRepair(s *activeSoak) (text string, pending bool) {
+	cmd := &s.entry.Command
+	var err error
+	if s.repair != nil {
+		err = e.queueRollback(cmd, *s.repair)
+	}
+	if err != nil {
+		return s.Problem + "; the machine could not undo " + updateOf(cmd) + ": " + err.Error(), true
+	}
+	s.repair = nil
+	repairs, err := e.journal.Repairs(cmd.ID)
+	text = s.Problem
+	for i, en := range repairs {
+		switch {
+		case en.Final == nil && i == 0:
+			return s.Problem + "; " + failures.RepairBegun + updateOf(cmd), true
+		case en.Final == nil:
+			return text, true
+		case en.Repair != nil && en.Repair.Outcome != "": // the rollback may have restored an agent that records none
+			text = s.Problem + "; " + en.Repair.Outcome
+		}
+	}
+	return text, err != nil
+}
+
+// removeFirstVersion undoes a first install, as the engine does after a failed health check.
+func (e *Executor) removeFirstVersion(ctx context.Context, t *task) error {
+	of, err := e.journal.Get(t.repair.Of)
+	if err != nil {
+		return err
+	}
+	e.mu.Lock()
+	followed := slices.ContainsFunc(e.tasks, func(o *task) bool { return o != t && sameFiles(o, t) })
+	e.mu.Unlock()
+	if followed || of == nil || of.Install == nil { // staging the next version has replaced what the removal needs
+		return nil
+	}
+	removal := of.Install.Removal(t.repair.Problem)
+	e.update(func() { t.payload = removal.New.Install.Kind() })
+	if err := e.beforeChange(ctx, t, api.PhaseInstalling); err != nil {
+		return err
+	}
+	t.Install = removal
+	if err := e.journal.Save(t.Entry); err != nil {
+		t.Install = nil
+		return err
+	}
+	return e.continueInstall(ctx, t)
 }
 
 // windowOpen reports whether the maintenance windows and freezes let a task change the machine now.
@@ -65,7 +145,7 @@ func (e *Executor) ignoresWindows(t *task) bool {
 	return t.repair != nil && !t.repair.Kernel && !t.hasRight(uncancellable)
 }
 
-// brokenServices returns the services and containers that a patch set has broken, if the task has begun a rollback because of
+// brokenServices returns the services and containers that an update has broken, if the task has begun a rollback because of
 // them. Otherwise it returns nil.
 func (t *task) brokenServices() *workloads.Record {
 	switch {
@@ -77,33 +157,43 @@ func (t *task) brokenServices() *workloads.Record {
 	return t.Install.Victims
 }
 
-// startBrokenServices starts the services and containers that a rolled-back patch set had broken. The function also runs before
+// startBrokenServices starts the services and containers that a rolled-back update had broken. The function also runs before
 // the task waits for a reboot, because that wait may last for days.
 func (e *Executor) startBrokenServices(t *task) {
-	if victims := t.brokenServices(); victims != nil {
-		e.patches.StartBrokenWorkloads(t.agent, victims, t.log)
+	if victims := t.brokenServices(); victims != nil && len(victims.Daemons) > 0 {
+		e.engine.StartBrokenWorkloads(t.agent, victims, t.log)
 	}
 }
 
-// finishRepair finishes the rollback of a patch set that has broken services. It starts those services again, and adds to the
+// finishRepair finishes the rollback of an update that has broken the machine. It starts the broken services again, and adds to the
 // result whether they have recovered. err is the result of the rollback. The function runs before the owner's hooks, because a
 // hook may wait for one of the services.
 func (e *Executor) finishRepair(t *task, err error) error {
-	outcome := "the machine has not undone the set, because another one has followed it"
+	if _, back := errors.AsType[*install.RolledBackError](err); back && t.Install.Removes {
+		err = nil
+	}
+	outcome := notUndone(&t.cmd, errFollowed)
 	switch victims := t.brokenServices(); {
+	case victims != nil && t.Install.New.Install.Kind() == api.InstallPatches:
+		e.startBrokenServices(t)
+		outcome = e.describeRollback(t, err) + ", and " + e.engine.DescribeRecovery(t.agent, victims)
+	case victims != nil && err != nil:
+		outcome = "the machine has tried to undo the update (" + err.Error() + "), and " + failures.RepairFailed
+	case victims != nil && len(victims.Daemons) == 0:
+		outcome = "the machine has undone the update, and " + failures.RepairRestored
 	case victims != nil:
 		e.startBrokenServices(t)
-		outcome = e.describeRollback(t, err) + ", and " + e.patches.DescribeRecovery(t.agent, victims)
+		outcome = "the machine has undone the update, and " + e.engine.DescribeRecovery(t.agent, victims)
 	case t.repair == nil:
 		return err
 	case t.repair.Kernel && err != nil && !errors.Is(err, errCancelled):
 		outcome = "the machine has undone the set except for its kernel, which it could not roll back: " + err.Error()
 	case t.repair.Kernel:
 		outcome = "the machine has undone the set except for its kernel, which it has left to a later command"
-	case api.ClassOf(err) == api.ErrorNoPrevious:
+	case api.ClassOf(err) == api.ErrorNoPrevious && t.cmd.Artifact == api.PatchesArtifact:
 		outcome = err.Error()
 	case err != nil:
-		outcome = "the machine has not undone the set: " + err.Error()
+		outcome = "the machine has not undone " + updateOf(&t.cmd) + ": " + err.Error()
 	}
 	t.log.Warn("repair finished", "outcome", outcome)
 	if t.repair == nil {
@@ -130,11 +220,11 @@ func (t *task) addToRepairOutcome(err error) {
 	}
 }
 
-// reportRepairOutcome makes the next polls tell the nodes how an automatic rollback has ended, if failed health checks after an
-// install had caused the rollback. en is the rollback's journal entry, and may be nil.
+// reportRepairOutcome makes the next polls tell the nodes how a repair has ended, and whether the machine works again. en is the
+// journal entry of any finished command, and may be nil.
 func (e *Executor) reportRepairOutcome(en *journal.Entry) {
-	if en != nil && en.Repair != nil && en.Repair.Problem != "" {
-		e.soaks.queueCorrection(api.SoakReport{CommandID: en.Repair.Of, Problem: install.Clip(en.Repair.Problem+"; "+en.Repair.Outcome, maxMessage)})
+	if en != nil && en.Repair != nil {
+		e.soaks.follow(en.Repair.Of)
 	}
 }
 

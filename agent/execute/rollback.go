@@ -36,6 +36,9 @@ func (e *Executor) rollback(ctx context.Context, t *task) error {
 	if err := e.patches.CheckRollback(cur); err != nil {
 		return err
 	}
+	if t.repair != nil && t.repair.Removes {
+		return e.removeFirstVersion(ctx, t)
+	}
 	if t.cmd.Undoes != "" && e.agentWasReplaced(cur) {
 		return api.Failf(api.ErrorDowngrade, "the machine runs an agent that something else has installed since %s, and keeps it", cur.Version)
 	}
@@ -47,11 +50,17 @@ func (e *Executor) rollback(ctx context.Context, t *task) error {
 		t.Log = &api.ExecutionLog{Stdout: "the last rollback, to " + cur.Version + ", had failed in a hook: this one only runs the hooks again\n"}
 		return e.beforeChange(ctx, t, api.PhaseInstalling)
 	}
+	if install.IsIrreversible(cur) {
+		return irreversibleError(cur)
+	}
 	prev, err := e.versions.Previous(name)
 	if err != nil {
 		return err
 	}
 	withdrawn := prev != nil && e.isWithdrawn(ctx, prev)
+	if withdrawn && install.IsIrreversible(prev) {
+		return irreversibleError(prev)
+	}
 	if (prev == nil || withdrawn) && cur != nil && t.cmd.ReturnTo != "" {
 		return e.installEarlierVersion(ctx, t, cur)
 	}
@@ -78,6 +87,11 @@ func (e *Executor) rollback(ctx context.Context, t *task) error {
 		t.Install.KernelWaits = !e.windowOpen(t)
 	}
 	return e.continueInstall(ctx, t)
+}
+
+// irreversibleError refuses a rollback that would undo the version r.
+func irreversibleError(r *versions.Record) error {
+	return api.Failf(api.ErrorNoPrevious, "%s %s cannot be undone, because %s; roll out a later version that fixes it", r.Name, r.Version, install.PointOfNoReturn)
 }
 
 // metadataWait is how long a rollback waits for the newest metadata. The time is short, because a rollback must also work

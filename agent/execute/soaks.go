@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"redflag/agent/host/soak"
@@ -23,111 +22,19 @@ const (
 	// while the result is in doubt.
 	shortestCheckPause = 2 * time.Second
 	longestCheckPause  = time.Minute
-	// checkLasts is how long a passed check counts as proof that the machine is healthy. It matters only if the next check hangs.
-	checkLasts = 2 * longestCheckPause
 	// bootTime is how long services may take to start after the agent has, unless the payload allows more.
 	bootTime = 5 * time.Minute
-	// maxSoaks limits the soaks that a node can request at a time.
-	maxSoaks = 16
 )
 
-// soaks has the soaks that the nodes have requested, and their results. A soak is a period of health checks after a change.
-type soaks struct {
-	wake     chan struct{}
-	checking sync.Mutex // held during a health check
-
-	mu      sync.Mutex
-	wanted  []string
-	results map[string]soakResult // by command; missing while the result is not known
-	// corrected has the outcomes of automatic rollbacks, until a poll has delivered them. Their soak may have ended already.
-	corrected []api.SoakReport
-}
-
-type soakResult struct {
-	api.SoakReport
-	at time.Time
-}
-
-// setWanted sets the commands for which the nodes still want health checks, and forgets the results for all other commands.
-func (s *soaks) setWanted(ids []string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	ids = ids[:min(len(ids), maxSoaks)]
-	if slices.Equal(ids, s.wanted) {
-		return
-	}
-	s.wanted = ids
-	maps.DeleteFunc(s.results, func(id string, _ soakResult) bool { return !slices.Contains(ids, id) })
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
-
-// current returns the IDs of the commands for which the nodes want health checks.
-func (s *soaks) current() []string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.wanted
-}
-
-// set records the result of a health check, and reports whether it differs from the previous result for the same command. If
-// known is false, set only forgets the previous result.
-func (s *soaks) set(r api.SoakReport, known bool) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	before := s.results[r.CommandID]
-	if !known || !slices.Contains(s.wanted, r.CommandID) {
-		delete(s.results, r.CommandID)
-		return false
-	}
-	s.results[r.CommandID] = soakResult{r, time.Now()}
-	return r != before.SoakReport
-}
-
-// queueCorrection queues a report that replaces an earlier health check result for the same command. The report stays queued
-// until a poll has delivered it.
-func (s *soaks) queueCorrection(r api.SoakReport) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.corrected = slices.DeleteFunc(s.corrected, func(old api.SoakReport) bool { return old.CommandID == r.CommandID })
-	s.corrected = append(s.corrected, r)
-	delete(s.results, r.CommandID)
-}
-
-// forgetDelivered forgets the corrected reports that an answered poll has carried to the nodes.
-func (s *soaks) forgetDelivered(reports []api.SoakReport) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.corrected = slices.DeleteFunc(s.corrected, func(r api.SoakReport) bool { return slices.Contains(reports, r) })
-}
-
-// awaitCheck waits until no health check is running.
-func (s *soaks) awaitCheck() {
-	s.checking.Lock()
-	defer s.checking.Unlock()
-}
-
-// Soaks returns the results of the health checks after recent changes, for the next poll. It omits a good result that is old.
-func (e *Executor) Soaks() (reports []api.SoakReport) {
-	e.soaks.mu.Lock()
-	defer e.soaks.mu.Unlock()
-	reports = slices.Clone(e.soaks.corrected)
-	for id, r := range e.soaks.results {
-		isCorrected := slices.ContainsFunc(e.soaks.corrected, func(c api.SoakReport) bool { return c.CommandID == id })
-		if !isCorrected && (r.Problem != "" || time.Since(r.at) < checkLasts) {
-			reports = append(reports, r.SoakReport)
-		}
-	}
-	return reports
-}
-
-// activeSoak is a soak with the journal entry of its command.
+// activeSoak is a soak with the journal entry of its command. Once it has a problem, the agent only looks whether the machine works
+// again. After a failed command it has one from the start.
 type activeSoak struct {
 	soak.Soak
-	entry   *journal.Entry
-	version *versions.Record // nil for a command without one
-	began   time.Time
+	entry    *journal.Entry
+	version  *versions.Record // whose health checks run; nil for a command without one
+	began    time.Time
+	repair   *journal.Repair // that is still to be queued
+	recovery soak.Recovery
 }
 
 // RunSoaks checks the machine's health after changes, for as long as the nodes ask for that, until ctx ends.
@@ -144,9 +51,11 @@ func (e *Executor) RunSoaks(ctx context.Context) error {
 			if active[id] == nil {
 				active[id] = e.openSoak(ctx, id, started)
 			}
-			if s := active[id]; e.checkSoak(ctx, s) {
+			switch s := active[id]; {
+			case s == nil:
+			case e.checkSoak(ctx, s):
 				pause = min(pause, max(time.Since(s.began)/10, shortestCheckPause))
-			} else {
+			default:
 				pause = shortestCheckPause
 			}
 		}
@@ -164,89 +73,148 @@ func (e *Executor) RunSoaks(ctx context.Context) error {
 }
 
 // openSoak prepares a soak, which is the period of health checks after a finished command, from the command's journal entry.
-// started is when the agent started. If the soak began earlier, the services get time to come up after that start.
+// started is when the agent started. If the soak began earlier, the services get time to come up after that start. The result is
+// nil for a command that has not finished, although the nodes have given up on it.
 func (e *Executor) openSoak(ctx context.Context, id string, started time.Time) *activeSoak {
 	s := &activeSoak{began: time.Now(), entry: &journal.Entry{Command: api.Command{ID: id}}}
 	s.Machine = e.system
-	s.Check = func(context.Context) error { return nil }
+	s.Check = noChecks
 	en, err := e.journal.Get(id)
-	if err != nil || en == nil || en.Final == nil {
+	switch {
+	case err != nil || en == nil:
 		s.Problem = "the agent has no record of the command, so it cannot check the result"
 		return s
+	case en.Final == nil:
+		return nil
 	}
 	s.entry = en
-	if en.Soak == nil { // the machine had the version already
+	succeeded := en.State == api.StateSucceeded
+	if en.Soak == nil && (succeeded || !en.Irreversible()) { // the command has changed nothing
 		en.Soak = soak.Begin(workloads.Take(ctx, e.system))
 	}
-	s.Record = *en.Soak
+	s.Record = *cmp.Or(en.Soak, &soak.Record{})
+	if repairs, _ := e.journal.Repairs(id); len(repairs) > 0 && repairs[0].Repair != nil { // a repair is journalled before its soak
+		s.Problem = cmp.Or(s.Problem, repairs[0].Repair.Problem)
+	}
+	if !succeeded {
+		s.Problem = cmp.Or(en.Final.Failure, &api.Failure{}).Message
+		s.Problem = cmp.Or(s.Problem, "the command has ended as "+string(en.State))
+	}
 	s.MayStop = en.Command.Kind != api.KindReboot && en.Command.Artifact != api.PatchesArtifact
+	if err := e.chooseChecks(s); err != nil {
+		s.Problem = cmp.Or(s.Problem, "the agent cannot read which health checks to run: "+err.Error())
+	}
 	within := bootTime
-	if cmd := en.Command; cmd.Artifact != "" && cmd.Kind != api.KindRunModule {
-		switch r, err := e.soakedVersion(en); {
-		case err != nil:
-			s.Problem = cmp.Or(s.Problem, "the agent cannot read which health checks to run: "+err.Error())
-		case r != nil:
-			s.version = r
-			s.Check = e.engine.HealthCheckFunc(*r, e.log)
-			if r.Install != nil {
-				within = max(within, time.Duration(r.Install.CheckWithin))
-			}
-		}
+	if s.version != nil && s.version.Install != nil {
+		within = max(within, time.Duration(s.version.Install.CheckWithin))
 	}
 	if s.At.Before(started) {
 		s.Starting = started.Add(within)
 	}
+	if s.Problem == "" && en.Install != nil && en.Install.New.Install.Kind() != api.InstallPatches {
+		s.Own = e.engine.Own(ctx, en.Install.New)
+	}
 	return s
 }
 
-// soakedVersion returns the version whose health checks must run after the command in en, or nil. For a patch set, that is the
-// set which this command has installed, even if the machine has a later set by now.
-func (e *Executor) soakedVersion(en *journal.Entry) (*versions.Record, error) {
-	if installsPatchSet(en) {
-		return &en.Install.New, nil
+func noChecks(context.Context) error { return nil }
+
+// chooseChecks makes a soak run the health checks of the version that is installed now. For a patch set that was installed, those
+// are the set's own, even if the machine has undone it or has a later set by now.
+func (e *Executor) chooseChecks(s *activeSoak) (err error) {
+	en := s.entry
+	var r *versions.Record
+	switch {
+	case installsPatchSet(en) && (en.State == api.StateSucceeded || (en.State == api.StateFailed && en.Install.Begun())):
+		r = &en.Install.New
+	case en.Command.Artifact != "" && en.Command.Kind != api.KindRunModule:
+		r, err = e.versions.Current(en.Command.Artifact)
 	}
-	return e.versions.Current(en.Command.Artifact)
+	switch {
+	case err != nil:
+		return err
+	case r == nil:
+		s.Check = noChecks
+	case s.version == nil || s.version.FolderName() != r.FolderName():
+		s.Check = e.engine.HealthCheckFunc(*r, e.log)
+	}
+	s.version = r
+	return nil
 }
 
 // checkSoak runs one health check of a soak (the observation period after a change), and records the result for the next poll. It
-// reports whether there is a result. The check is skipped while another command changes the machine, or prepares another version
-// of the same artifact.
+// reports whether the result is certain.
 func (e *Executor) checkSoak(ctx context.Context, s *activeSoak) bool {
 	e.soaks.checking.Lock()
 	defer e.soaks.checking.Unlock()
-	e.mu.Lock()
-	busy := e.changingTask(nil) != nil || slices.ContainsFunc(e.tasks, func(t *task) bool {
-		return (t.hasRight(useOfFiles) || t.hasRight(uncancellable)) && t.usesFiles() && t.cmd.Artifact == s.entry.Command.Artifact
-	})
-	e.mu.Unlock()
-	id := s.entry.Command.ID
-	looked := s.Looked
-	restarted := s.Restarted
-	had := s.Problem
-	well := !busy && s.Look(ctx)
-	if s.Problem != had {
-		s.Problem = e.appendLastOutput(ctx, s.Problem, s.Broken())
-		e.log.Warn("machine failed its soak", telemetry.KeyCommand, id, "problem", s.Problem)
-		if err := e.patches.SoakFailed(context.WithoutCancel(ctx), s.version, s.Broken()); err != nil {
-			e.log.Warn("harm of the patch set not recorded", telemetry.KeyCommand, id, telemetry.KeyError, err)
+	report := api.SoakReport{CommandID: s.entry.Command.ID}
+	changing := e.isChanging(s.entry.Command.Artifact)
+	mayLook := !changing && s.entry.Final != nil && e.chooseChecks(s) == nil
+	if s.Problem == "" {
+		looked, restarted := s.Looked, s.Restarted
+		well := mayLook && s.Look(ctx)
+		if s.Problem != "" {
+			e.handleFailedSoak(context.WithoutCancel(ctx), s)
+		}
+		if s.Problem != "" || s.Looked != looked || !s.Restarted.Equal(restarted) {
+			e.saveSoak(s)
+		}
+		if s.Problem == "" {
+			e.soaks.set(report, well)
+			return well
 		}
 	}
-	if s.entry.Final != nil && (s.Problem != had || s.Looked != looked || !s.Restarted.Equal(restarted)) {
-		s.entry.Soak = &s.Record
-		if err := e.journal.Save(s.entry); err != nil {
-			e.log.Warn("soak not journalled", telemetry.KeyCommand, id, telemetry.KeyError, err)
-		}
+	problem, pending := e.followRepair(s)
+	report.Problem = install.Clip(problem, maxMessage)
+	if mayLook && !pending && e.isInOrder(ctx, s.entry) {
+		report.Repaired = s.recovery.Look(ctx, &s.Soak, e.isUndone(s.entry))
+	} else {
+		s.recovery.Doubt()
 	}
-	problem := ""
-	known := well
-	if s.Problem != "" {
-		problem = e.rollBackAfterSoak(s)
-		known = true
-	}
-	if e.soaks.set(api.SoakReport{CommandID: id, Problem: install.Clip(problem, maxMessage)}, known) && problem != "" {
+	isNews := report.Repaired || s.entry.State == api.StateSucceeded || s.entry.Final == nil // the nodes know of a failed command
+	if e.soaks.set(report, true) && isNews {
 		e.requestPoll()
 	}
-	return known
+	return !changing && !s.recovery.IsNear()
+}
+
+// isChanging reports whether health checks after a command for an artifact would be misleading now. A later version that only
+// downloads or waits does not matter, and neither does a patch set that waits for its reboot.
+func (e *Executor) isChanging(artifact string) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.changingTask(nil) != nil || slices.ContainsFunc(e.tasks, func(t *task) bool {
+		return t.hasRight(uncancellable) && t.usesFiles() && t.cmd.Artifact == artifact && t.payload != api.InstallPatches
+	})
+}
+
+// handleFailedSoak records the harm of a change whose soak has just failed, and begins the repair.
+func (e *Executor) handleFailedSoak(ctx context.Context, s *activeSoak) {
+	log := e.log.With(telemetry.KeyCommand, s.entry.Command.ID)
+	s.Problem = e.appendLastOutput(ctx, s.Problem, s.Broken())
+	log.Warn("machine failed its soak", "problem", s.Problem)
+	if err := e.patches.SoakFailed(ctx, s.version, s.Broken()); err != nil {
+		log.Warn("harm of the patch set not recorded", telemetry.KeyError, err)
+	}
+	e.planRepair(ctx, s)
+	e.followRepair(s) // before the problem is saved, because only a new problem starts a repair
+	s.began = time.Now()
+}
+
+// saveSoak writes the state of a soak to the journal.
+func (e *Executor) saveSoak(s *activeSoak) {
+	s.entry.Soak = &s.Record
+	if err := e.journal.Save(s.entry); err != nil {
+		e.log.Warn("soak not journalled", telemetry.KeyCommand, s.entry.Command.ID, telemetry.KeyError, err)
+	}
+}
+
+// isInOrder reports whether a command has left nothing half done: no package, and no hook that puts the machine back into service.
+func (e *Executor) isInOrder(ctx context.Context, en *journal.Entry) bool {
+	if hooks, err := e.holds.Hooks(); (len(hooks) > 0 || err != nil) && e.holds.AfterFailed() {
+		return false
+	}
+	return en.Install == nil || e.engine.PackagesAreWhole(ctx, en.Install.New.Install.Kind())
 }
 
 // appendLastOutput appends the last log lines of the broken services and containers to the description of a problem.

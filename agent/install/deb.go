@@ -242,6 +242,17 @@ func (d *debInstaller) revertPackage(ctx context.Context, job *Job, b *debBefore
 	return err
 }
 
+// checkUndo refuses to remove a package that somebody has changed since, or that may have replaced one which could not be kept.
+func (d *debInstaller) checkUndo(ctx context.Context, job *Job) error {
+	switch {
+	case !job.Removes:
+		return nil
+	case job.Spec().NoRollback:
+		return errFirstVersion
+	}
+	return d.checkPackage(ctx, job.New)
+}
+
 // remove uninstalls a package that was not on the machine before this install. It does not run the package's purge
 // script, which might delete data that is older than the package.
 func (d *debInstaller) remove(ctx context.Context, job *Job) error {
@@ -264,7 +275,7 @@ func (d *debInstaller) remove(ctx context.Context, job *Job) error {
 		}
 	}
 	script, err := d.database().HasScript(ctx, now, "postrm")
-	if err != nil || script {
+	if err != nil || script || job.Removes { // it is no longer known whether the configuration is older than the install
 		return err
 	}
 	return d.dpkg(ctx, job, "--purge", name) // without a postrm script, this only deletes the configuration files

@@ -48,14 +48,17 @@ func (b *debBefore) wasUnfinished(p dpkg.Package) bool {
 }
 
 // saveStateBefore saves the currently installed package and dpkg's state, so that a rollback can restore them. It fails if the
-// package cannot be saved, unless the payload was published with --no-rollback.
+// package cannot be saved, unless the payload allows that. For a version that must stay, it saves only dpkg's state.
 func (d *debInstaller) saveStateBefore(ctx context.Context, job *Job, now dpkg.Package) error {
 	dir := d.Store.Path(job.New.Name, dirBefore)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("make directory for what is installed now: %w", err)
 	}
 	b := &debBefore{Package: now}
-	err := d.saveInstalledPackage(ctx, job, now)
+	var err error
+	if !job.MustStay() {
+		err = d.saveInstalledPackage(ctx, job, now)
+	}
 	if err != nil && ctx.Err() == nil && job.Spec().NoRollback {
 		job.Log.Warn("package before the install cannot be kept; its publisher allows that", "package", now.String(), telemetry.KeyError, err)
 		b.Lost = err.Error()

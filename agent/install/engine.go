@@ -322,7 +322,7 @@ func (j *Job) outcome(how Installer) error {
 	switch {
 	case j.Cause == nil:
 		return nil
-	case j.Stuck != "" && inPart:
+	case j.Stuck != "" && (inPart || j.MustStay()):
 		return api.Failf(j.Cause.Class, "%s; %s", j.Cause.Message, j.Stuck)
 	case j.Stuck != "":
 		return api.Failf(j.Cause.Class, "%s; and the version before could not be restored: %s", j.Cause.Message, j.Stuck)

@@ -2,6 +2,7 @@ package install
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"runtime"
@@ -11,8 +12,12 @@ import (
 	"redflag/internal/base/telemetry"
 )
 
-// dirRenewed is the directory for the replacement scripts from Host.Renew, while one of them runs.
-const dirRenewed = "renewed"
+// dirRenewed is the directory for the replacement scripts from Host.Renew, while one of them runs. A soak has its own, because
+// the next version may be staged meanwhile.
+const (
+	dirRenewed       = "renewed"
+	dirRenewedInSoak = "renewed-soak"
+)
 
 // execInstaller installs a signed bundle of scripts by running them. Each step is a program at the root of the
 // archive, and only the step install is required. An interrupted install is rolled back, so the step rollback must
@@ -58,13 +63,21 @@ func (x *execInstaller) Commit(ctx context.Context, job *Job) error {
 }
 
 func (x *execInstaller) Revert(ctx context.Context, job *Job) error {
-	if x.stepPath(job, "rollback") == "" {
-		return fmt.Errorf("%w: the bundle has no rollback step", ErrNoRollback)
+	if err := x.checkUndo(ctx, job); err != nil {
+		return fmt.Errorf("%w: %w", ErrNoRollback, err)
 	}
 	if err := x.run(ctx, job, "rollback"); err != nil {
 		return err
 	}
 	return x.archiveInstaller.Revert(ctx, job)
+}
+
+// checkUndo refuses a bundle whose author has provided no way back.
+func (x *execInstaller) checkUndo(_ context.Context, job *Job) error {
+	if x.stepPath(job, "rollback") == "" {
+		return errors.New("the bundle has no rollback step")
+	}
+	return nil
 }
 
 // stepPath returns the path of the bundle's program for a step, or "" if the bundle has none.
@@ -98,6 +111,9 @@ func (x *execInstaller) run(ctx context.Context, job *Job, step string) error {
 	}
 	if x.host.Renew != nil {
 		dir := x.Store.Path(job.New.Name, dirRenewed)
+		if job.soaks {
+			dir = x.Store.Path(job.New.Name, dirRenewedInSoak)
+		}
 		if err := os.RemoveAll(dir); err != nil {
 			return fmt.Errorf("cannot run step %s: %w", step, err)
 		}

@@ -71,6 +71,18 @@ type RevertVerifier interface {
 	VerifyRevert(ctx context.Context, job *Job) error
 }
 
+// Keeper is an installer that has work to do after the failed install of a version that must stay.
+type Keeper interface {
+	// Keep is called instead of Revert. It returns ErrIrreversible, unless the new version has never run and is gone.
+	Keep(ctx context.Context, job *Job) error
+}
+
+// undoChecker is an installer that cannot undo each of its finished installs.
+type undoChecker interface {
+	// checkUndo returns why the finished install of job.New cannot be undone, or nil.
+	checkUndo(ctx context.Context, job *Job) error
+}
+
 // PartialReverter is an installer whose Revert may leave a part of the new version in place on purpose. Its error then describes
 // what stays, and the engine reports that text as it is.
 type PartialReverter interface {

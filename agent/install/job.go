@@ -50,6 +50,8 @@ type Progress struct {
 	// Earlier is true if the job is an operator's rollback to the version New, which is no longer in the store and
 	// must be downloaded.
 	Earlier bool `json:"earlier,omitempty"`
+	// Removes is true if the job undoes the finished first install of New. It begins with StageReverting.
+	Removes bool `json:"removes,omitempty"`
 	// Restart is what the new version needs to restart, if anything.
 	Restart Restart `json:"restart,omitempty"`
 	BootID  string  `json:"boot_id,omitempty"` // ID of the boot in which the reboot was requested
@@ -94,7 +96,7 @@ type Progress struct {
 	Broken []api.PackageChange `json:"broken,omitempty"`
 	// ForKernel is true if the patch set reboots the machine to start a newer kernel.
 	ForKernel bool `json:"for_kernel,omitempty"`
-	// Victims lists the services and containers whose failure has caused the rollback of a patch set. KernelWaits is
+	// Victims is set if the machine repairs itself, and lists the services and containers that have died. KernelWaits is
 	// true if the maintenance window was closed at that time, so that the rollback does not reboot into the previous
 	// kernel.
 	Victims     *workloads.Record `json:"victims,omitempty"`
@@ -195,6 +197,7 @@ type Job struct {
 
 	resumed bool  // an earlier call of Run entered the current stage, for example before a crash
 	ahead   bool  // the job only downloads, and installs nothing
+	soaks   bool  // the job only checks an installed version
 	intact  bool  // this process has verified the new version's files against the signed hash
 	refusal error // the error of the last reboot command
 }

@@ -42,6 +42,11 @@ func (m *moduleInstaller) Stage(ctx context.Context, job *Job) error {
 	if err := m.createTree(job); err != nil {
 		return fmt.Errorf("lay out module's files: %w", err)
 	}
+	if job.Victims != nil { // the module can be asked only while it has a tree
+		if err := m.checkSupportsRollback(ctx, job); err != nil {
+			return err
+		}
+	}
 	return m.download(ctx, job)
 }
 
@@ -72,7 +77,8 @@ func (m *moduleInstaller) Commit(ctx context.Context, job *Job) error {
 	return m.call(ctx, job, "ArtifactCommit", nil)
 }
 
-func (m *moduleInstaller) Revert(ctx context.Context, job *Job) error {
+// checkSupportsRollback returns an ErrNoRollback unless the module says that it can undo an install.
+func (m *moduleInstaller) checkSupportsRollback(ctx context.Context, job *Job) error {
 	switch answer, err := m.ask(ctx, job, "SupportsRollback"); {
 	case err != nil:
 		return err
@@ -80,6 +86,13 @@ func (m *moduleInstaller) Revert(ctx context.Context, job *Job) error {
 		return fmt.Errorf("%w: the module does not support it", ErrNoRollback)
 	case answer != "Yes":
 		return fmt.Errorf("%w: module answers SupportsRollback with %.40q", ErrNoRollback, answer)
+	}
+	return nil
+}
+
+func (m *moduleInstaller) Revert(ctx context.Context, job *Job) error {
+	if err := m.checkSupportsRollback(ctx, job); err != nil {
+		return err
 	}
 	if err := m.call(ctx, job, "ArtifactRollback", nil); err != nil {
 		return err

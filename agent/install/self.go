@@ -134,6 +134,14 @@ func (s *selfInstaller) Apply(ctx context.Context, job *Job) (Restart, error) {
 	return RestartAgent, err
 }
 
+// Keep lets a new agent stay if it runs. Otherwise the old one has had to take its place already.
+func (s *selfInstaller) Keep(ctx context.Context, job *Job) error {
+	if sum, err := versions.HashFile(s.host.Executable); err == nil && sum != job.New.SHA256 {
+		return s.Revert(ctx, job)
+	}
+	return ErrIrreversible
+}
+
 // CheckInstalled returns an error unless the running agent is the job's binary. If a package has replaced the agent since, only
 // an operator can decide which of the two binaries should run.
 func (s *selfInstaller) CheckInstalled(ctx context.Context, job *Job) error {

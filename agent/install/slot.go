@@ -1,6 +1,7 @@
 package install
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -106,6 +107,14 @@ func (s *slotInstaller) Revert(ctx context.Context, job *Job) error {
 		job.Restart = RestartSystem
 	}
 	return s.FileInstaller.Revert(ctx, job)
+}
+
+// Keep confirms the new slot if the device runs it, because the bootloader would otherwise fall back later.
+func (s *slotInstaller) Keep(ctx context.Context, job *Job) error {
+	if job.Origin == nil || s.checkSlot(ctx, job, job.Origin.Slot) == nil {
+		return s.Revert(ctx, job)
+	}
+	return cmp.Or(s.updater(job).Confirm(ctx), ErrIrreversible)
 }
 
 // VerifyRevert checks that the device runs the old slot (system partition) again. It then marks that slot as working, so that the

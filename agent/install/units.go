@@ -141,7 +141,7 @@ func (e *Engine) restartUnits(ctx context.Context, job *Job) error {
 	}
 	for _, unit := range units {
 		needed := job.mustRun(unit)
-		if !needed && job.Stage == StageReverting && !e.isRunning(ctx, unit) {
+		if !needed && e.staysDown(ctx, job, unit) {
 			continue
 		}
 		restart := RestartUnit
@@ -158,6 +158,19 @@ func (e *Engine) restartUnits(ctx context.Context, job *Job) error {
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// staysDown reports whether a rollback leaves a service alone that only the undone version names. That is so if the service does
+// not run after a failed install, or if a script of the earlier version has just stopped it.
+func (e *Engine) staysDown(ctx context.Context, job *Job, unit string) bool {
+	if job.Stage == StageReverting {
+		return !e.isRunning(ctx, unit)
+	}
+	if job.Spec().Kind() != api.InstallExec || slices.Contains(job.Stopped, unit) || e.isRunning(ctx, unit) {
+		return false
+	}
+	now, _ := e.Host.Machine.Services(ctx, unit) // after an error, the service counts as stopped
+	return !now[unit].Failed
 }
 
 // RestartUnit restarts or starts a systemd service. It first resets the unit's failed state, because systemd refuses to start a
@@ -187,10 +200,10 @@ func (e *Engine) checkUnitsKeepRunning(ctx context.Context, job *Job) error {
 	return nil
 }
 
-// hasEnded reports whether a service has failed, crashed or stopped since it was restarted. The result is false for a unit that
-// does not exist, because the restart has already reported that error.
+// hasEnded reports whether a service has failed, crashed or stopped since it was restarted. One that systemd starts on demand
+// may stop. The result is false for a unit that does not exist, because the restart has already reported that error.
 func hasEnded(s system.Service) bool {
-	return s.Failed || s.Restarts > 0 || (!s.Running && !s.Task && !s.Removed)
+	return s.Failed || s.Restarts > 0 || (s.Down() && !s.Task)
 }
 
 // restartAfterRevert restarts the job's services so that they run the restored version. If a service stays down, the rollback is

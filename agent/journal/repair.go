@@ -20,11 +20,13 @@ const (
 
 // Repair is the part of an Entry that only a repair has.
 type Repair struct {
-	// Of is the command that has installed the patch set. Problem is why it has failed its soak, or empty if it had none.
+	// Of is the command that has installed the update. Problem is why it has failed its soak, or empty if it had none.
 	Of      string `json:"of"`
 	Problem string `json:"problem,omitempty"`
 	// Victims has what has died.
 	Victims *workloads.Record `json:"victims"`
+	// Removes means that the update was a first install, so that there is no version to return to.
+	Removes bool `json:"removes,omitempty"`
 	// Kernel means that an earlier rollback has left only the kernel, whose reboot waits for the maintenance window.
 	Kernel bool `json:"kernel,omitempty"`
 	// Outcome says what the repair has done, and whether that has helped.
@@ -42,6 +44,20 @@ func (r *Repair) ID() string {
 // IsRepair reports whether an ID is that of a repair.
 func IsRepair(commandID string) bool {
 	return strings.HasSuffix(commandID, suffixRepair) || strings.HasSuffix(commandID, suffixKernel)
+}
+
+// Repairs returns the entries of the repairs of a command, in the order in which they run.
+func (j *Journal) Repairs(commandID string) (all []*Entry, err error) {
+	for _, suffix := range []string{suffixRepair, suffixKernel} {
+		e, err := j.Get(commandID + suffix)
+		if err != nil {
+			return nil, err
+		}
+		if e != nil {
+			all = append(all, e)
+		}
+	}
+	return all, nil
 }
 
 // AddRepair stores the command of a repair, unless the journal has it already.

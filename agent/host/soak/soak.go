@@ -38,7 +38,8 @@ type Record struct {
 	// Restarts counts the restarts of services and containers since the first look. Restarted is the time of the last.
 	Restarts  map[string]int `json:"restarts,omitempty"`
 	Restarted time.Time      `json:"restarted,omitzero"`
-	// Problem says why the machine has failed the soak. It is final. Victims has what had crashed then, if anything.
+	// Problem says why the machine has failed the soak. It is final. Victims is set if the change is to blame, and has
+	// what had crashed then of all that ran before.
 	Problem string            `json:"problem,omitempty"`
 	Victims *workloads.Record `json:"victims,omitempty"`
 
@@ -60,6 +61,9 @@ type Soak struct {
 	Starting time.Time
 	// MayStop says that the change has scripts which may stop containers on purpose, for example to switch to new ones.
 	MayStop bool
+	// Own is what the change is blamed for, besides its health checks. It is nil for a change of the whole machine, which is
+	// blamed for all that has crashed, and not for a health check.
+	Own *Own
 
 	wasWell   bool                 // since this process began to look
 	seen      workloads.Snapshot   // at the previous look
@@ -67,6 +71,7 @@ type Soak struct {
 	down      []string             // the workloads that had stopped then
 	replacing map[string]time.Time // since when containers are stopped without an error
 	failed    int                  // looks in a row
+	ownFailed int                  // looks in a row that have found a fault of Own or of a health check
 }
 
 // Look looks at the machine once, and reports whether it is well. If it is not, Problem is set or the
@@ -75,7 +80,9 @@ func (s *Soak) Look(ctx context.Context) (well bool) {
 	if s.Problem != "" {
 		return false
 	}
-	err := errors.Join(s.lookAtWorkloads(ctx), s.Check(ctx))
+	workloadsErr := s.lookAtWorkloads(ctx)
+	checkErr := s.Check(ctx)
+	err := errors.Join(workloadsErr, checkErr)
 	switch {
 	case ctx.Err() != nil:
 		return false
@@ -84,11 +91,13 @@ func (s *Soak) Look(ctx context.Context) (well bool) {
 	case s.wasWell || time.Now().After(s.Starting):
 		s.failed++
 	}
-	if s.failed >= failedLooks && s.Problem == "" {
+	s.countOwnFault(checkErr)
+	inDoubt := s.ownFailed > 0 && s.ownFailed < failedLooks
+	if s.failed >= failedLooks && !inDoubt && s.Problem == "" {
 		s.Problem = strings.ReplaceAll(err.Error(), "\n", "; ")
 	}
 	if s.Problem != "" && s.Before != nil {
-		s.Victims = s.Before.Victims(slices.Concat(s.down, s.looping()), s.seen, false)
+		s.Victims = s.findVictims()
 	}
 	return err == nil && s.Problem == "" && len(s.replacing) == 0 && time.Since(s.Restarted) >= restartDoubt
 }

@@ -23,10 +23,13 @@ type Container struct {
 	HasError bool
 	// Permanent means that the engine is to keep the container running, whatever its exit code.
 	Permanent bool
+	// Artifact is the name under which the container's Compose project is published, if it is.
+	Artifact string
 }
 
 // containerFormat is understood by both engines. The restart policy has a prefix, because it can be empty.
-const containerFormat = "{{.Id}} {{.RestartCount}} {{.Name}} {{.State.Status}} {{.State.ExitCode}} restart={{.HostConfig.RestartPolicy.Name}} {{len .State.Error}}"
+const containerFormat = "{{.Id}} {{.RestartCount}} {{.Name}} {{.State.Status}} {{.State.ExitCode}} restart={{.HostConfig.RestartPolicy.Name}} {{len .State.Error}}" +
+	` {{with .Config.Labels}}{{with index . "redflag.artifact"}}{{.}}{{end}}{{end}}`
 
 // listTries is how often an engine is asked. It fails to describe its containers if one is removed meanwhile.
 const listTries = 3
@@ -44,6 +47,9 @@ func parseContainers(all map[string]Container, engine, out string) {
 		c.Permanent = f[5] == "restart=always" || f[5] == "restart=unless-stopped"
 		errorLength, _ := strconv.Atoi(f[6])
 		c.HasError = errorLength > 0
+		if len(f) > 7 {
+			c.Artifact = clip(f[7])
+		}
 		all[f[0]] = c
 	}
 }

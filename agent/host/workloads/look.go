@@ -29,6 +29,8 @@ type Workload struct {
 
 	// Engine is that of a container, and empty for a service.
 	Engine string `json:"engine,omitempty"`
+	// Artifact is that of a container of a published Compose project.
+	Artifact string `json:"-"`
 	// Added means that the workload was first seen running after the change.
 	Added bool `json:"added,omitempty"`
 
@@ -111,7 +113,7 @@ var notStarted = []int{125, 126, 127, 128}
 
 // ofContainer describes a container as a service. It goes by its name, because Compose replaces the ID.
 func ofContainer(id string, c system.Container) Workload {
-	w := Workload{Engine: c.Engine, id: id}
+	w := Workload{Engine: c.Engine, Artifact: c.Artifact, id: id}
 	w.Name = ContainerName(c.Name)
 	w.Restarts = c.Restarts
 	w.Task = !c.Permanent

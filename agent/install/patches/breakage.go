@@ -107,6 +107,8 @@ func (p *Installer) readBreakage(artifact string) (all []breakage, err error) {
 // addBreakage records that a patch set has broken the services, containers or health checks in more. Entries that are already
 // recorded are skipped, so that the set which broke them first keeps the blame.
 func (p *Installer) addBreakage(set *versions.Record, more []breakage) error {
+	p.breakage.Lock()
+	defer p.breakage.Unlock()
 	all, err := p.readBreakage(set.Name)
 	if err != nil {
 		return err
@@ -190,6 +192,8 @@ func (p *Installer) stillBrokenByThisSet(ctx context.Context, job *install.Job) 
 // reviewBreakage checks all services, containers and health checks that patch sets have broken on this machine. It forgets the
 // entries that work again or were disabled, and returns the rest.
 func (p *Installer) reviewBreakage(ctx context.Context, job *install.Job) (left []breakage, err error) {
+	p.breakage.Lock()
+	defer p.breakage.Unlock()
 	all, err := p.readBreakage(job.New.Name)
 	if err != nil || len(all) == 0 {
 		return nil, err

@@ -171,6 +171,8 @@ func (p *Installer) checkKernelRolledBack(ctx context.Context, job *install.Job,
 		return api.Failf(api.ErrorBoot, "the machine still runs the kernel %s, which stays installed; reboot it to return to %s", release, job.Trial.Previous)
 	case !restartFollows && p.runsRolledBackKernel(ctx, job):
 		return api.Failf(api.ErrorBoot, "the machine still runs the patch set's build of the kernel %s; reboot it", release)
+	case job.MustStay() && !p.mustRebootToOldKernel(job):
+		return nil
 	case !added && !p.mustRebootToOldKernel(job):
 		return p.checkNewKernelsRemoved(ctx, job)
 	case !removed && !p.mustRebootToOldKernel(job):

@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 
 	"redflag/agent/host/versions"
 	"redflag/agent/install"
@@ -38,6 +39,8 @@ type Installer struct {
 	store *versions.Store
 	host  *install.Host
 	files *install.FileInstaller // stores the set's own file, and makes it the current version
+
+	breakage sync.Mutex // guards fileBreakage, because a set may be staged during the soak of another
 }
 
 var (
@@ -45,6 +48,7 @@ var (
 	_ install.AfterHooker     = (*Installer)(nil)
 	_ install.Postponer       = (*Installer)(nil)
 	_ install.PartialReverter = (*Installer)(nil)
+	_ install.Keeper          = (*Installer)(nil)
 	_ install.RevertVerifier  = (*Installer)(nil)
 	_ install.KernelChanger   = (*Installer)(nil)
 	_ install.ServiceWatcher  = (*Installer)(nil)

@@ -1,46 +1,31 @@
 package patches
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
-	"time"
-
-	"github.com/hashicorp/go-hclog"
 
 	"redflag/agent/host/process"
-	"redflag/agent/host/workloads"
 	"redflag/agent/install"
 	"redflag/agent/packages/transaction"
 	"redflag/api"
-	"redflag/internal/base/backoff"
 	"redflag/internal/base/durable"
-	"redflag/internal/base/telemetry"
-	"redflag/internal/wire/failures"
 )
 
 // With api.Install.CheckServices, a machine repairs itself when a patch set has stopped a service or container. If
 // it can roll back the whole set, it does so, starts the stopped workloads, and reports whether they run again.
 
-const (
-	// dirTryBack is the temporary directory for the dry run that checks whether a rollback would be complete.
-	dirTryBack = "try-back"
-	// startTime is how long the start of a service or a container may take.
-	startTime = 2 * time.Minute
-)
+// dirTryBack is the temporary directory for the dry run that checks whether a rollback would be complete.
+const dirTryBack = "try-back"
 
 // requestRollbackIfDown makes the engine roll back the whole patch set if the set has stopped services. result is the error of the
 // service check, and the function turns it into a health failure. It does so only if the set has CheckServices and all old
 // versions can be restored.
 func (p *Installer) requestRollbackIfDown(ctx context.Context, job *install.Job, result error) error {
 	down, ok := errors.AsType[servicesError](result)
-	canRollBack := !job.Upgrade && !job.Empty && !job.IsRollback
+	canRollBack := !job.Upgrade && !job.Empty && !job.IsRollback && !job.MustStay()
 	if !ok || !job.Spec().CheckServices || !canRollBack {
 		return result
 	}
@@ -114,74 +99,6 @@ func (p *Installer) whyNotRestorable(ctx context.Context, job *install.Job) (str
 		return "", err
 	}
 	return p.whyIncomplete(work, plan), nil
-}
-
-// StartBrokenWorkloads starts the services and containers that a patch set had stopped, after the set was rolled back. It
-// skips services that are not enabled, because a cluster manager may control them.
-func (p *Installer) StartBrokenWorkloads(ctx context.Context, victims *workloads.Record, log hclog.Logger) {
-	now, _ := victims.Look(ctx, p.host.Machine) // after an error, all victims count as stopped and are started
-	for _, was := range inStartOrder(victims) {
-		if w := now.All[was.Name]; w.Running && w.Restarts == 0 {
-			continue
-		}
-		if err := p.restartWorkload(ctx, was); err != nil {
-			log.Warn("not started after the rollback", "name", was.Name, telemetry.KeyError, err)
-		}
-	}
-}
-
-// inStartOrder returns the workloads with services before containers, because one of the services may be the
-// container engine.
-func inStartOrder(r *workloads.Record) []workloads.Workload {
-	return slices.SortedFunc(maps.Values(r.Daemons), func(a, b workloads.Workload) int {
-		return cmp.Or(strings.Compare(a.Engine, b.Engine), strings.Compare(a.Name, b.Name))
-	})
-}
-
-// restartWorkload restarts a container or an enabled service, which also resets its restart count.
-func (p *Installer) restartWorkload(ctx context.Context, w workloads.Workload) error {
-	switch {
-	case w.Engine != "":
-		argv := []string{p.host.Machine.EngineProgram(w.Engine), "restart", "--", w.Container()}
-		_, err := process.Ask(ctx, process.Question{Argv: argv, Timeout: startTime})
-		return err
-	case w.Enabled: // the rollback may have restored an earlier unit file, which systemd does not notice
-		return errors.Join(install.ReloadUnits(ctx, startTime), install.RestartUnit(ctx, w.Name, startTime))
-	}
-	return nil
-}
-
-// DescribeRecovery waits until the services and containers that a patch set had stopped run again. It returns a sentence that
-// says whether they have recovered. Each must be running at two checks in a row, with no restart in between, because a single
-// check could pass just before the next crash.
-func (p *Installer) DescribeRecovery(ctx context.Context, victims *workloads.Record) string {
-	var last workloads.Snapshot
-	for deadline := time.Now().Add(install.DefaultCheckWithin); ; {
-		if !backoff.Sleep(ctx, install.ServicesPause) {
-			return "whether that has helped is not known"
-		}
-		now, err := victims.Look(ctx, p.host.Machine)
-		if err != nil {
-			return "whether that has helped is not known: " + err.Error()
-		}
-		var down []string
-		mayRecover := last.All == nil
-		for _, was := range inStartOrder(victims) {
-			w := now.All[was.Name]
-			earlier := last.All[was.Name]
-			if !w.Running || !earlier.Running || w.Restarts != earlier.Restarts {
-				down = append(down, was.Name)
-				mayRecover = mayRecover || w.Running || w.Starting || w.Retrying
-			}
-		}
-		switch {
-		case len(down) == 0:
-			return failures.RepairHelped
-		case !mayRecover || time.Now().After(deadline):
-			return failures.RepairFailed + ": " + strings.Join(down, ", ")
-		}
-		last = now
-	}
 }
 
 // KernelRollbackPending reports whether an automatic rollback has left the patch set's kernel running, only because the

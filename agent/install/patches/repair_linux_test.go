@@ -59,5 +59,5 @@ func TestRepairSaysWhatIsStillDown(t *testing.T) {
 	b.service(t, "WantedBy=multi-user.target ActiveState=active")
 	victims := workloads.Take(t.Context(), b.e.Host.Machine)
 	require.NoError(t, os.Truncate(b.Path("shop"), 0)) // its unit is gone, which is no harm to later sets
-	require.Equal(t, "that has not helped: still down: shop.service", Register(b.e).DescribeRecovery(t.Context(), victims))
+	require.Equal(t, "that has not helped: still down: shop.service", b.e.DescribeRecovery(t.Context(), victims))
 }

@@ -133,9 +133,27 @@ func (p *Installer) Revert(ctx context.Context, job *install.Job) error {
 	return err
 }
 
+// Keep is Revert, which then restores no package.
+func (p *Installer) Keep(ctx context.Context, job *install.Job) error { return p.Revert(ctx, job) }
+
+// returnToOldKernel handles the failure of a set that must stay. If its kernel has not passed the trial boot, the machine keeps
+// booting the previous one.
+func (p *Installer) returnToOldKernel(ctx context.Context, job *install.Job) error {
+	if !needsFullRollback(job) || job.Trial.New == "" {
+		return install.ErrIrreversible
+	}
+	if err := p.beginKernelRollback(ctx, job); err != nil {
+		return err
+	}
+	if job.Trial.New == job.Trial.Previous { // the set has replaced that kernel
+		return install.ErrIrreversible
+	}
+	return fmt.Errorf("%w; it boots the previous kernel %s", install.ErrIrreversible, job.Trial.Previous)
+}
+
 // MayWidenRevert reports whether Revert would roll back only the failed packages, and has not begun with them.
 func (p *Installer) MayWidenRevert(job *install.Job) bool {
-	return job.Cause != nil && !needsFullRollback(job) && len(job.Broken) == 0
+	return job.Cause != nil && !needsFullRollback(job) && len(job.Broken) == 0 && !job.MustStay()
 }
 
 // partialError describes a machine on which a failed patch set was not, or not fully, rolled back. It wraps
@@ -160,6 +178,9 @@ func (p *Installer) restore(ctx context.Context, job *install.Job) error {
 	}
 	if job.Upgrade {
 		return p.handleFailedUpgrade(ctx, job)
+	}
+	if job.MustStay() {
+		return p.returnToOldKernel(ctx, job)
 	}
 	if p.RolledBackInPart(job) {
 		return partialError("the other changes of the rollback stay")

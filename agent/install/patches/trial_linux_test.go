@@ -201,6 +201,18 @@ func TestTrialWithAFailedCheck(t *testing.T) {
 	b.requireBoots(t, "new,old", "old")
 }
 
+func TestIrreversibleSetKeepsItsPackagesAfterAFailedTrial(t *testing.T) {
+	for initramfs, checks := range map[string][]api.HealthCheck{"panic": nil, "works": {failingCheck}} {
+		b := newGrubBox(t, initramfs)
+		r, set := patchSet(t)
+		r.Install = &api.Install{Type: api.InstallPatches, Reboot: api.RebootIfNeeded, Checks: checks, CheckWithin: 1, Irreversible: true}
+		err := b.run(t, install.Progress{New: r}, set)
+		require.ErrorContains(t, err, install.PointOfNoReturn+"; it boots the previous kernel "+oldKernel)
+		require.Equal(t, "fragile 2.0 installed\n"+newImage+" 2.0 installed\nsolid 2.0 installed", b.Packages(t))
+		b.requireBoots(t, "new,old", "old")
+	}
+}
+
 func TestTrialWithoutItsRestart(t *testing.T) {
 	b := newGrubBox(t, "works")
 	b.Write(t, "inhibited", "")

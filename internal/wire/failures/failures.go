@@ -14,11 +14,14 @@ import (
 // ServicesFailed begins the failure of an install that has stopped services or containers.
 const ServicesFailed = "services have failed since the install"
 
-// A machine that undoes a patch set by itself says in its failure what has come of that. Nodes look for these words.
+// A machine that undoes an update by itself says in its failure what has come of that. Nodes look for these words.
 const (
-	RepairBegun  = "the machine will try to undo the set"
+	// RepairBegun is followed by "the set" or "the update".
+	RepairBegun  = "the machine will try to undo "
 	RepairHelped = "that has helped: what had died runs again"
-	RepairFailed = "that has not helped: still down"
+	// RepairRestored is for a repair with nothing to start again, for example after a failed health check.
+	RepairRestored = "that has helped: the machine runs what it ran before"
+	RepairFailed   = "that has not helped: still down"
 )
 
 // FailsCheck reports whether a command has installed a version, and a health check or a service has failed with it.
@@ -44,12 +47,14 @@ func LeavesDamage(c *api.Command) bool {
 }
 
 // HasRecovered reports whether a failure ends with a repair that has helped.
-func HasRecovered(message string) bool { return strings.Contains(message, RepairHelped) }
+func HasRecovered(message string) bool {
+	return strings.Contains(message, RepairHelped) || strings.Contains(message, RepairRestored)
+}
 
 // IsStillDown reports whether a failure ends with a repair that has not helped.
 func IsStillDown(message string) bool { return strings.Contains(message, RepairFailed) }
 
-// IsRepairing reports whether a failure announces that the machine will undo the patch set by itself.
+// IsRepairing reports whether a failure announces that the machine will undo the update by itself.
 func IsRepairing(message string) bool { return strings.Contains(message, RepairBegun) }
 
 // maxGist limits a Gist, in bytes.

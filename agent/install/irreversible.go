@@ -1,0 +1,43 @@
+package install
+
+import (
+	"context"
+
+	"redflag/agent/host/versions"
+)
+
+// A version that is signed with api.Install.Irreversible stays, whatever fails. Only a boot loader, or the binary that starts
+// an updated agent, may still return to the old version, because the new one has not started.
+
+// PointOfNoReturn is the reason why such a version is not rolled back.
+const PointOfNoReturn = "it is marked as a point of no return (--no-rollback)"
+
+// ErrIrreversible from Keep says that the failed version stays. It wraps ErrNoRollback.
+var ErrIrreversible error = irreversibleError{}
+
+type irreversibleError struct{}
+
+func (irreversibleError) Error() string {
+	return "the machine has not undone the update, because " + PointOfNoReturn
+}
+
+func (irreversibleError) Unwrap() error { return ErrNoRollback }
+
+// IsIrreversible reports whether r is a version that must never be undone. r may be nil.
+func IsIrreversible(r *versions.Record) bool {
+	return r != nil && r.Install != nil && r.Install.Irreversible
+}
+
+// MustStay reports whether the job installs a version that must never be undone. A failed rollback to such a version may be.
+func (p *Progress) MustStay() bool { return IsIrreversible(&p.New) && !p.IsRollback && !p.Earlier }
+
+// revertOrKeep undoes a failed install, unless its version must stay.
+func revertOrKeep(ctx context.Context, how Installer, job *Job) error {
+	if !job.MustStay() {
+		return how.Revert(ctx, job)
+	}
+	if k, ok := how.(Keeper); ok {
+		return k.Keep(ctx, job)
+	}
+	return ErrIrreversible
+}
