@@ -3,7 +3,6 @@
 package rollouts
 
 import (
-	"encoding/json"
 	"net/http"
 	"slices"
 	"strconv"
@@ -147,7 +146,7 @@ func startByDashboard(f *fleet, c *badChange, version string) string {
 	if kind == api.KindUpdateAgent { // the form installs the agent like any other artifact
 		kind = api.KindInstall
 	}
-	return post(f, c, version, map[string]any{"kind": kind, "plan": json.RawMessage(`{"gates": {}}`)})
+	return post(f, c, version, map[string]any{"kind": kind, "plan": map[string]any{}})
 }
 
 // post completes a request, and sends it as JSON that no Go type has filled in. It signs with an operator's key, as the
