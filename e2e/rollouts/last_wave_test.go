@@ -23,9 +23,9 @@ const (
 	dyingService   = "until test -e /run/$1-customer; do sleep 0.2; done; exit 1\n"
 )
 
-// shopUnit starts slowly, so that two tills which changed together would be down together.
+// shopUnit starts slowly once the shop is open, so that two tills which changed together would be down together.
 const shopUnit = `[Service]
-ExecStartPre=/bin/sleep 3
+ExecStartPre=/bin/sh -c 'test ! -e /run/open || sleep 3'
 ExecStart=/bin/sh SCRIPT %N
 ExecStartPost=/bin/sh -c 'echo %H %N up >>RECORD'
 ExecStopPost=/bin/sh -c 'echo %H %N down >>RECORD'
@@ -75,6 +75,9 @@ func openShop(t *testing.T) *shop {
 	}
 	s.canary.Publish(s.directory(map[string]string{"run": lastingService}), "app", "1", "--restart", "app")
 	s.installFirst("app")
+	for _, r := range s.roots {
+		r.Write("/run/open", "", 0o644)
+	}
 	return s
 }
 
