@@ -85,7 +85,7 @@ type Install struct {
 	// StepTimeout limits each run of a script, a package manager or a module.
 	StepTimeout Duration `json:"step_timeout,omitempty"`
 	// NoRollback lets an InstallDeb go ahead where the installed package cannot be kept
-	// for a rollback. Without it such a machine refuses the install.
+	// for a rollback. Without it such a machine refuses the install. Unlike Irreversible, it forbids no rollback.
 	NoRollback bool `json:"no_rollback,omitempty"`
 	// Irreversible marks a point of no return, such as a migration of data. A machine never undoes such a version by itself,
 	// and a rollback of it is refused.
@@ -213,7 +213,7 @@ func (i *Install) Validate() error {
 		return Errorf(CodeInvalid, "a payload of type %s names an update module", i.Kind()).WithHint("leave it out, or use --type module")
 	}
 	if i.NoRollback && i.Kind() != InstallDeb {
-		return Errorf(CodeInvalid, "a payload of type %s cannot be installed without a rollback", i.Kind()).WithHint("leave --no-rollback out: it is for packages (--type deb)")
+		return Errorf(CodeInvalid, "no_rollback is for packages, and not for a payload of type %s", i.Kind()).WithHint("to mark a point of no return, set irreversible")
 	}
 	if i.CheckServices && i.Kind() != InstallPatches {
 		return Errorf(CodeInvalid, "the check of all services is for patch sets, and not for a payload of type %s", i.Kind()).WithHint("name the service: --check unit:NAME")

@@ -32,6 +32,7 @@ func (i *Install) validateConfined() error {
 	rest.ContactWithin = 0
 	rest.CheckServices = false
 	rest.RestartChecked = false
+	rest.Irreversible = false
 	if len(rest.Params) == 0 {
 		rest.Params = nil
 	}

@@ -61,7 +61,7 @@ type Rollout struct {
 	// that it repeats.
 	RollbackOf string `json:"rollback_of,omitempty"`
 	RetryOf    string `json:"retry_of,omitempty"`
-	// NoRollback means that the rollout installs a release upgrade, which cannot be rolled back.
+	// NoRollback means that the rollout installs a release upgrade or an irreversible version, which cannot be rolled back.
 	NoRollback bool `json:"no_rollback,omitempty"`
 	// InstallsDeb means that the artifact is a Debian package, after which machines scan, as they do after a patch set.
 	// Listings omit it.

@@ -29,7 +29,7 @@ func (m *Machine) Blocks(among *api.Selector) []api.PatchBlock {
 				continue
 			}
 		}
-		one := x.toAPIBlock(b)
+		one := m.toAPIBlock(b)
 		one.Waiting = x.rolloutsWaitingFor(b, agents)
 		missing := anywhere
 		if !agents.Equals(x.all) {
@@ -49,13 +49,15 @@ func (m *Machine) Blocks(among *api.Selector) []api.PatchBlock {
 	return all
 }
 
-func (x *index) toAPIBlock(b *block) api.PatchBlock {
+// toAPIBlock needs the lock.
+func (m *Machine) toAPIBlock(b *block) api.PatchBlock {
+	x := m.index
 	out := api.PatchBlock{
 		ID: b.id(), Rollout: b.Rollout, Set: b.Set, Policy: b.Policy, Cause: b.Cause, Since: b.Since, FirstInstall: b.FirstInstall,
 		Versions: append([]api.PackageVersion{}, b.Versions...), Scope: b.Scope, Released: slices.Clone(b.Released),
 		AwaitsFix: x.awaitsFix(b),
 	}
-	out.Advice = waits.BlockAdvice(&out)
+	out.Advice = waits.BlockAdvice(&out, !m.isIrreversibleLocked(api.PatchesArtifact, b.Set))
 	if b.Stop != nil {
 		out.Reason = b.Stop.reason()
 	}
@@ -198,7 +200,7 @@ func (m *Machine) PreviewBlocks(rolloutID, set string, members *roaring.Bitmap) 
 		if _, shares := d.set.blocked[b]; !shares || !x.agentsUnderBlock(b).Intersects(members) {
 			continue
 		}
-		one := x.toAPIBlock(b)
+		one := m.toAPIBlock(b)
 		one.Versions = slices.DeleteFunc(one.Versions, func(v api.PackageVersion) bool { return !d.set.has(v) })
 		if d.overridesBlock(b) {
 			passed = append(passed, one)

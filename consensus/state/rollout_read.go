@@ -87,7 +87,7 @@ func (m *Machine) rolloutLocked(id string) (api.Rollout, bool) {
 		Counts: map[api.State]int{}, MovedAt: p.MovedAt, Cause: causeOf(p.State, p.Reason, p.Halt),
 		Lost: p.Evidence.Lost, Unwell: p.Evidence.Unwell, Ready: p.Evidence.Ready, Absent: int(p.absentAgents().GetCardinality()),
 	}
-	out.NoRollback = m.index.patchSetOf(&row).isReleaseUpgrade()
+	out.NoRollback = m.index.patchSetOf(&row).isReleaseUpgrade() || m.isIrreversibleLocked(row.Artifact, row.Version)
 	out.StandIns = m.index.standInIDs(&p)
 	if p.Evidence.Soaking > 0 && row.closedAt().IsZero() {
 		out.Soaking = p.Evidence.Soaking

@@ -166,6 +166,7 @@ func (t *tx) putTrust(files []roleFile) *api.Error {
 	t.put(keyTrust, versions)
 	t.machine.index.trust = versions
 	for _, f := range files {
+		t.noteIrreversible(f)
 		t.applyWithdrawals(f)
 	}
 	if before[RoleRoot] == 0 {

@@ -106,7 +106,7 @@ func TestAdviceForABlockMovesOn(t *testing.T) {
 		"which is not blocked;":   {Cause: api.BlockRolledBack, AwaitsFix: true},
 	} {
 		b.Rollout = "r1"
-		advice := waits.BlockAdvice(&b)
+		advice := waits.BlockAdvice(&b, true)
 		requireOneStep(t, advice)
 		require.Regexp(t, "^[^;]*"+want+".*redflag rollout resume r1$", advice)
 		b.Advice = advice

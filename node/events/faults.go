@@ -229,5 +229,5 @@ func failureAdvice(st *state.Machine, e *state.Event, sees sight) string {
 func canRollBack(st *state.Machine, e *state.Event) bool {
 	installs := e.Action == api.KindInstall || e.Action == api.KindUpdateAgent
 	upgrades := e.Artifact == api.PatchesArtifact && st.IsUpgrade(e.Version)
-	return installs && !upgrades
+	return installs && !upgrades && !st.IsIrreversible(e.Artifact, e.Version)
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/wire/protocol"
 	"redflag/internal/wire/waits"
 )
 
@@ -18,6 +19,8 @@ type gate struct {
 	settings api.Settings
 	// isPlainFile is that of metadata.Metadata.
 	isPlainFile func(artifact, version string) bool
+	// isIrreversible is that of state.Machine.
+	isIrreversible func(artifact, version string) bool
 	// onTrial is the result of updateOnTrial.
 	onTrial string
 	// binding is the result of state.Machine.BindingFreezes.
@@ -35,7 +38,7 @@ type gate struct {
 
 // closed is a state.Gate. A command waits until the machine is ready and its calendar is open.
 func (g *gate) closed(c *api.Command, plan *api.Plan, payload int64) api.Wait {
-	if why := waits.TooOld(c.Kind, g.seen.Protocol); why.Code != "" {
+	if why := g.tooOld(c); why.Code != "" {
 		g.timed[c.ID] = func(time.Time) bool { return false } // an updated agent polls at once
 		return why
 	}
@@ -69,6 +72,15 @@ func (g *gate) closed(c *api.Command, plan *api.Plan, payload int64) api.Wait {
 	}
 	enforced := func(b api.Blocked) bool { return b.Gate == api.GateHold && g.announces() }
 	return waits.AtGates(plan.Gates, unblocked(readiness, enforced), payload)
+}
+
+// tooOld returns the wait of a command that the agent would not carry out correctly, or no wait.
+func (g *gate) tooOld(c *api.Command) api.Wait {
+	why := waits.TooOld(c.Kind, g.seen.Protocol)
+	if why.Code == "" && c.Kind == api.KindInstall && !protocol.KeepsIrreversible(g.seen.Protocol) && g.isIrreversible(c.Artifact, c.Version) {
+		return waits.Because(waits.Unsupported, "the agent is too old for a version with --no-rollback, and might undo it; update it: redflag agents update")
+	}
+	return why
 }
 
 // closedForDownload returns why a machine cannot download a command, for an agent that checks all else before its change.

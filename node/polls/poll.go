@@ -180,7 +180,7 @@ func (pl *Polls) answer(r *http.Request, req *request) (_ *api.PollResponse, err
 	g := &gate{
 		seen: seen, settings: settings, binding: st.BindingFreezes(id.ID, seen.LastPoll), onTrial: pl.updateOnTrial(req),
 		hasDataCap: resp.Allowance != nil, isPlainFile: pl.metadata.IsPlainFile, awaitsFirstWave: st.AwaitsFirstWave,
-		expiryOf: st.ExpiryOf, nextOpenings: &pl.nextOpenings, timed: openings{},
+		expiryOf: st.ExpiryOf, isIrreversible: st.IsIrreversible, nextOpenings: &pl.nextOpenings, timed: openings{},
 	}
 	announces, turnSoon := g.announces(), false
 	var site state.Site // an agent without commands needs none

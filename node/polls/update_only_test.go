@@ -14,7 +14,7 @@ import (
 func TestOldAgentGetsOnlyItsUpdate(t *testing.T) {
 	for number := protocol.First; number <= protocol.Current; number++ {
 		for _, kind := range api.Kinds {
-			g := &gate{seen: &api.Presence{Protocol: number}, timed: openings{}}
+			g := &gate{seen: &api.Presence{Protocol: number}, timed: openings{}, isIrreversible: func(string, string) bool { return false }}
 			var want api.WaitCode
 			if number < 5 && kind != api.KindUpdateAgent {
 				want = waits.Unsupported

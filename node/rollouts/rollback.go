@@ -119,8 +119,7 @@ func (ro *Rollouts) undoable(ctx context.Context, id string, req api.RollbackReq
 			WithHint("to install a version again: redflag rollout create ARTIFACT --version VERSION")
 	}
 	if of, err = ro.replica.Rollout(ro.replica.State().RolloutToUndo(of.ID)); err == nil && of.NoRollback {
-		return of, api.Errorf(api.CodeConflict, "patch set %s is a release upgrade, which has no rollback", of.Version).
-			WithHint("keep it from further machines with redflag rollout abort %s; repair the others, or restore their snapshots", of.ID)
+		return of, ro.refuseRollback(of)
 	}
 	return of, err
 }
@@ -195,13 +194,18 @@ func (ro *Rollouts) keepTheSet(of api.Rollout, found versionFound) string {
 }
 
 // checkOneVersion refuses a rollback that names no rollout if its machines have different versions. It would take each
-// machine back by one version, also those that never had the bad one.
+// machine back by one version, also those that never had the bad one. It also refuses that of an irreversible version.
 func (ro *Rollouts) checkOneVersion(ctx context.Context, e state.CreateRollout) error {
 	st := ro.replica.State()
 	if _, repeated := st.Rollout(e.ID); repeated || e.Kind != api.KindRollback {
 		return nil
 	}
 	byVersion := ro.versionsOn(ctx, e.Artifact, st.Selected(e.Selector))
+	for _, version := range slices.Sorted(maps.Keys(byVersion)) {
+		if st.IsIrreversible(e.Artifact, version) {
+			return irreversibleError(e.Artifact, version)
+		}
+	}
 	if len(byVersion) < 2 {
 		return nil
 	}

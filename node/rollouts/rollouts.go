@@ -118,6 +118,7 @@ func (ro *Rollouts) Create(r *http.Request, req api.CreateRolloutRequest) (any, 
 	entry.Preferred = planned.Preferred
 	warnings = append(warnings, ro.foresee(planned, members, time.Now())...)
 	warnings = append(warnings, ro.rollbackWaits(r.Context(), &entry, members)...)
+	warnings = append(warnings, ro.irreversibleWaits(r.Context(), &entry, members)...)
 	created, err := ro.addRollout(r.Context(), entry)
 	if err == nil {
 		web.Warn(r.Context(), append(ro.replica.Unknown(r.Context(), entry.Selector), warnings...)...)

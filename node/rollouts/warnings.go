@@ -46,6 +46,7 @@ func (ro *Rollouts) Preview(ctx context.Context, req api.CreateRolloutRequest, l
 	now := time.Now()
 	estimate.Warnings = append(estimate.Warnings, ro.foresee(e, members, now)...)
 	estimate.Warnings = append(estimate.Warnings, ro.rollbackWaits(ctx, &e, members)...)
+	estimate.Warnings = append(estimate.Warnings, ro.irreversibleWaits(ctx, &e, members)...)
 	calendars := calendarsOfNew(ro.replica.State(), &e, members, ro.survey(ctx).sighting)
 	estimate.Waves, estimate.End = forecastOfPlan(e.Plan, waves, calendars, now)
 	return nil
@@ -195,9 +196,13 @@ func (ro *Rollouts) lowersAssignment(e *state.CreateRollout, members *roaring.Bi
 		return ""
 	}
 	slices.Sort(versions)
+	goBack := ", or use redflag rollout rollback to go back"
+	if slices.ContainsFunc(versions, func(v string) bool { return ro.replica.State().IsIrreversible(e.Artifact, v) }) {
+		goBack = ""
+	}
 	return fmt.Sprintf("%s %s is below the version that is assigned to %s, which is %s: machines that have the higher one refuse it, "+
-		"and new ones get %[2]s; leave them out of --to, or use redflag rollout rollback to go back",
-		e.Artifact, e.Version, ro.machines(ahead), text.Some(versions, len(versions), namedMachines))
+		"and new ones get %[2]s; leave them out of --to",
+		e.Artifact, e.Version, ro.machines(ahead), text.Some(versions, len(versions), namedMachines)) + goBack
 }
 
 func (ro *Rollouts) withoutLabel(key string, members *roaring.Bitmap) string {

@@ -29,6 +29,13 @@ const AtOnce = 6
 // Repairs is the number from which an agent sets api.SoakReport.Repaired.
 const Repairs = 6
 
+// Irreversible is the number from which an agent follows api.Install.Irreversible. Earlier ones would undo such a version.
+const Irreversible = 6
+
+// KeepsIrreversible reports whether an agent with a number may get an install of an irreversible version. The number 0
+// is taken to be current.
+func KeepsIrreversible(number int) bool { return number == 0 || number >= Irreversible }
+
 // RollsBackAtOnce reports whether an agent with a number can begin a rollback outside of its windows. The number 0 is
 // taken to be current.
 func RollsBackAtOnce(number int) bool { return number == 0 || number >= AtOnce }

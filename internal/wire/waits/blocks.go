@@ -30,14 +30,14 @@ const excludeBad = "redflag patches exclude PACKAGE=VERSION --to all --reason TE
 
 // BlockAdvice returns the next step for the versions that a stopped rollout blocks. It moves on with each step taken:
 // from the rollback to leaving out the bad package, and from there to waiting for its fix.
-func BlockAdvice(b *api.PatchBlock) string {
+func BlockAdvice(b *api.PatchBlock, canRollBack bool) string {
 	resume := "redflag rollout resume " + b.Rollout
 	unblock := "; if no package is to blame, unblock all: " + resume
 	switch {
 	case b.Cause == api.BlockPaused:
 		return "if the updates are good, go on with them: " + resume
 	case b.Cause == api.BlockHalted:
-		return HaltAdvice(b.Rollout, true)
+		return HaltAdvice(b.Rollout, canRollBack)
 	case b.AwaitsFix && b.Policy != "":
 		return "wait for a newer version, which policy " + b.Policy + " installs unless the whole package is excluded" + unblock
 	case b.AwaitsFix:

@@ -229,19 +229,31 @@ func printCommand(cmd *cobra.Command, c api.CommandDetail) {
 		printPatchResult(out, c.Log.Patches)
 	}
 	if c.State.Failed() && (c.Late == nil || c.Late.State.Failed()) {
-		fmt.Fprintf(out, "  next: %s\n", afterFailure(&c.Command))
+		fmt.Fprintf(out, "  next: %s\n", afterFailure(cmd, &c.Command))
 	}
 }
 
 // afterFailure returns the next step for a failed command. A version that has failed a check would fail it again.
-func afterFailure(c *api.Command) string {
+func afterFailure(cmd *cobra.Command, c *api.Command) string {
 	switch {
 	case !failures.FailsCheck(c):
 		return "redflag commands retry " + c.ID
 	case c.State == api.StateRolledBack:
 		return "fix the cause that the failure shows, in the update or on the machine, which has undone the update by itself"
+	case hasNoRollback(cmd, c.RolloutID):
+		return "this version has no rollback, so repair the machine, or roll out a corrected version"
 	}
 	return "if the machine still has this version, undo it on all machines: redflag rollout rollback " + c.RolloutID
+}
+
+// hasNoRollback reports whether a rollout is known to have no way back.
+func hasNoRollback(cmd *cobra.Command, id string) bool {
+	client, err := cli.Connect(cmd)
+	if err != nil {
+		return false
+	}
+	r, err := getRollout(cmd.Context(), client, id)
+	return err == nil && r.NoRollback
 }
 
 func lateText(l *api.LateResult) string {
