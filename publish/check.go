@@ -34,7 +34,7 @@ func (p *Publisher) check(ctx context.Context, file, name, version string, how *
 	case api.InstallSelf:
 		err = p.checkAgentBinary(ctx, file, name, version)
 	case api.InstallExec:
-		err = p.checkScripts(file)
+		err = p.checkScripts(file, how.Irreversible)
 	case api.InstallModule:
 		err = checkModule(file, how.UnpackedFiles > 0)
 	case api.InstallMSI, api.InstallEXE, api.InstallRAUC, api.InstallSWUpdate:
@@ -136,7 +136,7 @@ func (p *Publisher) checkOrder(ctx context.Context, name, version string) error 
 var steps = []string{"pre", "install", "verify", "commit", "rollback", "run"}
 
 // checkScripts refuses a bundle of scripts whose programs cannot be started.
-func (p *Publisher) checkScripts(file string) error {
+func (p *Publisher) checkScripts(file string, irreversible bool) error {
 	found := map[string]bool{}
 	err := archive.Walk(file, func(name string, mode fs.FileMode, body io.Reader) error {
 		if extension := path.Ext(name); slices.Contains(api.WindowsStepExtensions, strings.ToLower(extension)) {
@@ -160,7 +160,7 @@ func (p *Publisher) checkScripts(file string) error {
 	case !found["install"] && !found["run"]:
 		return api.Errorf(api.CodeInvalid, "%s has no program called install in its root, nor install.cmd or install.ps1", filepath.Base(file)).
 			WithHint("pack the content of the directory and not the directory: tar -C DIR -cf bundle.tar .")
-	case found["install"] && !found["rollback"]:
+	case found["install"] && !found["rollback"] && !irreversible:
 		p.warn(filepath.Base(file)+" has no program called rollback: if the install fails on a machine, nothing undoes it", "")
 	}
 	return nil

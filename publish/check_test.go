@@ -46,7 +46,7 @@ func TestScriptsThatCannotStartAreRefused(t *testing.T) {
 		"by its whole path":       {"install": good, "rollback": "#!sh\n"},
 		`the program "pre": its `: {"install": "\x7fELF\x00", "pre": ""},
 	} {
-		err := p.checkScripts(bundleOf(t, files))
+		err := p.checkScripts(bundleOf(t, files), false)
 		if want == "" {
 			require.NoError(t, err)
 			continue
@@ -54,7 +54,7 @@ func TestScriptsThatCannotStartAreRefused(t *testing.T) {
 		require.ErrorContains(t, err, want)
 		require.Equal(t, api.CodeInvalid, api.CodeOf(err))
 	}
-	require.NoError(t, p.checkScripts(bundleOf(t, map[string]string{"run": good})), "one that is only run")
+	require.NoError(t, p.checkScripts(bundleOf(t, map[string]string{"run": good}), false), "one that is only run")
 }
 
 func TestNamesThatModulesCannotGetAreRefused(t *testing.T) {

@@ -71,6 +71,8 @@ type Publisher struct {
 	Warn func(message, next string)
 	// Progress is called with the progress of a step, in bytes. It may be nil.
 	Progress func(step Step, done, total int64)
+	// Installs is told how machines will install the version, with all defaults; nil means as a plain file. Installs may be nil.
+	Installs func(how *api.Install)
 	// ApprovedFor is that of api.TargetCustom. It is narrowed to the scope of the client's operator.
 	ApprovedFor *api.Selector
 
@@ -106,8 +108,9 @@ func InitTrust(ctx context.Context, client *api.Client, dir string, plan signing
 }
 
 // File publishes the file at path as version of name. how says how agents install it; nil
-// means as a plain file. The unpacked size of an archive is measured here, and signed. If
-// it makes downloads smaller, the payload is compressed, and deltas are published too. If the node is lost
+// means as a plain file. Unless the version is irreversible or a patch set, it gets the contact check.
+// The unpacked size of an archive is measured here, and signed. If it
+// makes downloads smaller, the payload is compressed, and deltas are published too. If the node is lost
 // meanwhile, File goes on at another server of the client.
 func (p *Publisher) File(ctx context.Context, path, name, version string, how *api.Install) (api.Artifact, error) {
 	if err := checkNames(name, version); err != nil {
@@ -122,11 +125,14 @@ func (p *Publisher) File(ctx context.Context, path, name, version string, how *a
 	if err != nil {
 		return api.Artifact{}, err
 	}
-	if how, err = p.withRestarts(ctx, name, version, how); err != nil {
+	if how, err = p.withDefaults(ctx, name, version, how); err != nil {
 		return api.Artifact{}, err
 	}
 	if err := p.check(ctx, path, name, version, how); err != nil {
 		return api.Artifact{}, err
+	}
+	if p.Installs != nil {
+		p.Installs(how)
 	}
 	work, err := os.MkdirTemp(p.Cache, "redflag-publish-*")
 	if err != nil {

@@ -20,11 +20,21 @@ func repeatsPlatform(published []trust.Target, version string, given *api.Target
 }
 
 // repeatsInstall reports whether a version is already signed with exactly the install that the operator has given.
-// Versions up to 1.2.0 did not add the restart of checked services, and repeating their publication must be no conflict.
+// Versions up to 1.2.0 added neither the contact check nor restarts, and repeating their publication must be no conflict.
 func repeatsInstall(published []trust.Target, version string, given *api.Install) bool {
 	return slices.ContainsFunc(published, func(t trust.Target) bool {
 		return t.Custom.Version == version && reflect.DeepEqual(t.Custom.Install, given)
 	})
+}
+
+// asReversible returns what versions up to 1.2.0 signed for a package with --no-rollback, or nil for any other install.
+func asReversible(given *api.Install) *api.Install {
+	if given == nil || !given.NoRollback || !given.Irreversible {
+		return nil
+	}
+	earlier := *given
+	earlier.Irreversible = false
+	return &earlier
 }
 
 // repeats reports whether t is the published target, which lacks ApprovedFor if 1.0.0 has signed it.

@@ -1,6 +1,7 @@
 package artifacts
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -66,11 +67,24 @@ func withdraw(cmd *cobra.Command, name string, versions []string) error {
 	case cli.WantsJSON(cmd):
 		return cli.PrintJSON(cmd.OutOrStdout(), withdrawal{name, versions})
 	}
-	err = cli.Printf(cmd, "withdrew %s %s; machines that have already installed a withdrawn version keep it\n  next: to replace it on those machines, run redflag rollout rollback ID, or roll out a later version\n", name, strings.Join(versions, ", "))
+	err = cli.Printf(cmd, "withdrew %s %s; machines that have already installed a withdrawn version keep it\n  next: to replace it on those machines, %s\n",
+		name, strings.Join(versions, ", "), howToReplace(cmd.Context(), k.Client, name, versions))
 	if name == api.PatchesArtifact {
 		sayBlocked(cmd, versions)
 	}
 	return err
+}
+
+// howToReplace says how machines get rid of withdrawn versions.
+func howToReplace(ctx context.Context, client *api.Client, name string, versions []string) string {
+	const later = "roll out a later version"
+	rollouts, _ := api.List[api.Rollout](ctx, client, "/v1/rollouts", nil, 0) // the nodes refuse a rollback that is not possible
+	if slices.ContainsFunc(rollouts, func(r api.Rollout) bool {
+		return r.NoRollback && r.Artifact == name && slices.Contains(versions, r.Version)
+	}) {
+		return later
+	}
+	return "run redflag rollout rollback ID, or " + later
 }
 
 // sayBlocked says what the withdrawal of patch sets has blocked.

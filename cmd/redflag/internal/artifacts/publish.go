@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -64,7 +65,8 @@ self (the agent's own binary) or module (an update module on the machine, see
 docs/operations/modules.md). If a --check does not pass within
 --check-within after the install, the agent rolls back to the previous version.
 --check unit:NAME restarts that service, and requires it to stay up for 20 seconds.
---restart restarts a service that has no such check.
+--restart restarts a service that has no such check. A machine also rolls back if the
+install cuts it off from the nodes. With --no-rollback nothing ever undoes the version.
 
 For Windows there are msi and exe (a setup program), see docs/operations/windows.md. For
 devices with two system partitions there are rauc and swupdate, see docs/operations/devices.md.
@@ -171,9 +173,11 @@ func (p *publishFlags) run(cmd *cobra.Command, arg string) error {
 		return err
 	}
 	bar := cli.NewBar(cmd.ErrOrStderr())
+	var restarts []string
 	publisher := &publish.Publisher{
 		Client: client, Keys: repo, Dir: p.keys, Role: p.role, Level: p.coding.level, DeltaFrom: p.coding.from, Deltas: p.coding.deltas, For: p.only.machines(),
-		Warn: func(message, next string) { cli.Warn(cmd, message, next) },
+		Warn:     func(message, next string) { cli.Warn(cmd, message, next) },
+		Installs: func(how *api.Install) { restarts = how.Services() },
 		Progress: func(step publish.Step, done, total int64) {
 			bar.Update(string(step), done, total)
 		},
@@ -193,6 +197,14 @@ func (p *publishFlags) run(cmd *cobra.Command, arg string) error {
 		return cli.PrintJSON(cmd.OutOrStdout(), a)
 	}
 	length, sum := a.Content()
-	return cli.Printf(cmd, "published %s %s: %s%s, sha256 %s\n  next: redflag rollout create %s --version %s --to all\n",
-		a.Name, a.Version, api.Bytes(length), downloadSizes(a), sum, a.Name, a.Version)
+	return cli.Printf(cmd, "published %s %s: %s%s, sha256 %s\n%s  next: redflag rollout create %s --version %s --to all\n",
+		a.Name, a.Version, api.Bytes(length), downloadSizes(a), sum, restartLine(restarts), a.Name, a.Version)
+}
+
+// restartLine names the services that a version restarts, or is empty.
+func restartLine(services []string) string {
+	if len(services) == 0 {
+		return ""
+	}
+	return "  machines restart " + strings.Join(services, ", ") + " after the install\n"
 }

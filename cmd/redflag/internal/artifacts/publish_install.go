@@ -14,6 +14,7 @@ import (
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/internal/base/textfile"
 	"redflag/internal/containers/compose"
+	"redflag/publish"
 )
 
 // maxMetaData is the maximum size of the file of --meta-data, in bytes. The limit for
@@ -29,7 +30,7 @@ type InstallFlags struct {
 	restart             []string
 	Within, StepTimeout time.Duration
 	unpack, preserve    bool
-	noRollback          bool
+	NoRollback          bool
 	composed            string // directory of the bundle, for a Compose project
 	platform            platformFlags
 }
@@ -41,11 +42,11 @@ func (i *InstallFlags) add(f *pflag.FlagSet) {
 	f.StringToStringVar(&i.params, "param", nil, "parameter for scripts and modules, KEY=VALUE; may be repeated")
 	f.StringVar(&i.metaData, "meta-data", "", "with --type module: file with a JSON object that the module gets as its meta-data, instead of the --param values")
 	f.BoolVar(&i.preserve, "preserve", false, "preserve owners, setuid, setgid and sticky bits, extended attributes and capabilities of an archive; the owners must exist on the machines")
-	f.StringArrayVar(&i.Checks, "check", nil, "health check after the install: command:LINE, http:URL, tcp:HOST:PORT, unit:NAME, or contact (the machine still reaches a node); a check command runs in the directory /, and finds the installed file or archive in /var/lib/redflag-agent/artifacts/NAME/current; may be repeated")
+	f.StringArrayVar(&i.Checks, "check", nil, "health check after the install: command:LINE, http:URL, tcp:HOST:PORT, unit:NAME, or contact (the machine still reaches a node, which is checked by default); a check command runs in the directory /, and finds the installed file or archive in /var/lib/redflag-agent/artifacts/NAME/current; may be repeated")
 	f.StringArrayVar(&i.restart, "restart", nil, "systemd service that machines restart before the checks, and after a rollback; may be repeated")
-	f.DurationVar(&i.Within, "check-within", 0, "time within which every check must pass (default 1m; 10m for contact)")
+	f.DurationVar(&i.Within, "check-within", 0, "time within which every check must pass (default 1m); the contact check has 10m, unless you name it with --check contact")
 	f.DurationVar(&i.StepTimeout, "step-timeout", 0, "timeout of each script and each call of a package manager; dpkg may take twelve times as long while it makes progress (default 10m; 1h for --type compose)")
-	f.BoolVar(&i.noRollback, "no-rollback", false, "install a package even if the previous one cannot be kept for a rollback, for --type deb")
+	f.BoolVar(&i.NoRollback, "no-rollback", false, "mark the version as a point of no return, such as a migration of data: machines never undo it, and rollout rollback refuses it; a package (--type deb) is then installed even if the previous one cannot be kept")
 	i.platform.add(f)
 }
 
@@ -82,17 +83,12 @@ const (
 	CheckServices = "services"
 )
 
-// ContactTime returns the default of api.Install.ContactWithin. The wait is a step, so a shorter step timeout limits it.
-func (i *InstallFlags) ContactTime() time.Duration {
-	const usual = 10 * time.Minute
-	return min(usual, cmp.Or(i.StepTimeout, usual))
-}
-
 // Install returns the install options that the flags describe, or nil for a plain file with default options.
 func (i *InstallFlags) Install() (*api.Install, error) {
 	how := &api.Install{
 		Type: api.InstallType(i.Kind), Module: i.module, Params: i.params, Restart: i.restart,
-		CheckWithin: api.Duration(i.Within), StepTimeout: api.Duration(i.StepTimeout), Preserve: i.preserve, NoRollback: i.noRollback,
+		CheckWithin: api.Duration(i.Within), StepTimeout: api.Duration(i.StepTimeout), Preserve: i.preserve,
+		Irreversible: i.NoRollback, NoRollback: i.NoRollback && i.Kind == string(api.InstallDeb),
 	}
 	i.platform.addTo(how)
 	if i.metaData != "" {
@@ -107,7 +103,7 @@ func (i *InstallFlags) Install() (*api.Install, error) {
 	}
 	for _, s := range i.Checks {
 		if s == checkContact {
-			how.ContactWithin = api.Duration(cmp.Or(i.Within, i.ContactTime()))
+			how.ContactWithin = cmp.Or(how.CheckWithin, publish.ContactTime(how))
 			continue
 		}
 		if s == CheckServices {
