@@ -99,7 +99,18 @@ func (r *run) sign(ctx context.Context, approval *drafting.Approval, draft *draf
 		return err
 	}
 	r.Show(draft, dryRun)
-	return r.publish(ctx, r.role.Role, r.warn, approval, draft, set, r.Install)
+	return r.publish(ctx, r.role.Role, r.warn, approval, draft, set, r.installFrom(approval.Base))
+}
+
+// installFrom returns the rules for a new set. An extra set has packages of its base, so it inherits a point of no return.
+func (r *run) installFrom(base *drafting.Base) *api.Install {
+	if base == nil {
+		return r.Install
+	}
+	if signed := r.signed.Targets[api.TargetPath(api.PatchesArtifact, base.Name)].Custom.Install; signed != nil && signed.Irreversible {
+		return signed
+	}
+	return r.Install
 }
 
 // publish signs a draft as a role.

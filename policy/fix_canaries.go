@@ -1,17 +1,20 @@
 package policy
 
 import (
+	"context"
 	"slices"
+	"time"
 
 	"redflag/api"
+	"redflag/internal/base/backoff"
 	"redflag/internal/base/text"
 )
 
 // markCanaries notes the machines that go first in any policy, or from which one takes its updates. A machine of which
 // nothing is known proves nothing, so nobody waits for it.
-func (f *Fix) markCanaries(known []rules, d *Finding) {
-	var canaries []api.Selector
-	for _, r := range append(slices.Clone(known), rules{Policy: f.Default}) {
+func markCanaries(known []rules, d *Finding) {
+	canaries := []api.Selector{{Labels: map[string]string{api.CanaryLabel: api.CanaryRing}}} // those of the default plan
+	for _, r := range known {
 		if r.Approval.Tested != nil {
 			canaries = append(canaries, *r.Approval.Tested)
 		}
@@ -49,11 +52,6 @@ func putCanariesFirst(steps []*Step, stuck []*FixMachine) (_ []*Step, err error)
 	for _, s := range later {
 		s.After = ids
 	}
-	for _, s := range first {
-		if s.hasCanary && !s.Started && len(later) > 0 { // even a single machine is now waited for
-			s.Rollout.Plan.Soak = max(s.Rollout.Plan.Soak, s.soak)
-		}
-	}
 	if len(left) > 0 {
 		err = api.Errorf(api.CodeConflict, "nothing is done on %s, because the fix cannot be tried on %s first",
 			text.Some(left, len(left), mostNamed), text.Some(namesOf(stuck), len(stuck), mostNamed)).
@@ -65,5 +63,23 @@ func putCanariesFirst(steps []*Step, stuck []*FixMachine) (_ []*Step, err error)
 // Proves reports whether the rollout of a step with canaries has succeeded, so that the steps after it may start.
 func Proves(r *api.Rollout) bool {
 	through := r.State == api.RolloutDone || r.OnlyOffline()
-	return through && r.Failures() == 0 && r.Counts[api.StateSucceeded] > 0
+	return through && r.Soaking == 0 && r.Failures() == 0 && r.Counts[api.StateSucceeded] > 0
+}
+
+// AwaitSoaks returns a rollout once none of its machines is in its soak, or once it has stopped.
+func (f *Fix) AwaitSoaks(ctx context.Context, id string) (api.Rollout, error) {
+	for told := false; ; {
+		o, err := get[api.Rollout](ctx, f.Client, "/v1/rollouts/"+id)
+		switch {
+		case api.CodeOf(err) == api.CodeUnavailable: // a soak outlasts the restart of a node
+		case err != nil, !o.GoesOn(), o.Soaking == 0:
+			return o, err
+		case !told:
+			told = true
+			f.Warn("the fix waits for the soak of the machines that have gone first", "redflag rollout show "+id+" says when it ends")
+		}
+		if !backoff.Sleep(ctx, time.Second) {
+			return o, ctx.Err()
+		}
+	}
 }

@@ -2,7 +2,11 @@ package policy
 
 import (
 	"cmp"
+	"context"
+	"encoding/json"
+	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"redflag/api"
@@ -34,25 +38,44 @@ func (f *Fix) selectorOf(g *group, d *Finding, members []*FixMachine) api.Select
 	return named
 }
 
-// planFor returns a policy's plan for the members of a fix. One machine or the canaries always go first, and failures halt it.
+// planFor returns a policy's plan for the members of a fix, without the waves of canaries that can prove nothing. If no
+// wave is left, the cluster chooses them.
 func (f *Fix) planFor(plan api.Plan, members []*FixMachine) api.Plan {
-	labelled := func(w api.Wave) bool { return len(w.Labels) > 0 }
 	useless := func(w api.Wave) bool {
 		canaries := api.Selector{Labels: w.Labels}
 		canProve := func(m *FixMachine) bool { return m.showsUpdates() && canaries.Matches(m.record) }
-		return labelled(w) && !slices.ContainsFunc(members, canProve)
+		return len(w.Labels) > 0 && !slices.ContainsFunc(members, canProve)
 	}
 	hadCanaries := plan.HasLabelWaves()
 	plan.Waves = slices.DeleteFunc(slices.Clone(plan.Waves), useless)
-	needsFirst := hadCanaries && !plan.HasLabelWaves() || len(plan.Waves)+len(plan.RegionOrder) == 0
-	if first := (api.Wave{Agents: 1}); needsFirst && len(members) > 1 {
-		plan.Waves = slices.Insert(plan.Waves, 0, first)
+	if hadCanaries && !plan.HasLabelWaves() && plan.HasWaves() { // the next wave must not become the first
+		plan.Waves = slices.Insert(plan.Waves, 0, api.Wave{Agents: 1})
 	}
-	if len(members) == 1 { // it is the last wave, for which nobody waits; but see putCanariesFirst
-		plan.Soak = 0
-	}
-	plan.MaxFailurePercent = cmp.Or(plan.MaxFailurePercent, f.Default.Plan.MaxFailurePercent)
 	return f.hurried(plan)
+}
+
+// completePlan asks the cluster which plan the rollout of a step would get. An error means that all of its machines would
+// change at once, because a node is too old for the default plan.
+func (f *Fix) completePlan(ctx context.Context, s *Step) error {
+	if s.Started {
+		return nil
+	}
+	plan, err := json.Marshal(s.Rollout.Plan)
+	if err != nil {
+		return err
+	}
+	// An install has the same waves as a reboot, and its set may not be signed yet.
+	query := url.Values{"select": strings.Fields(s.Rollout.Selector.String()), "kind": {string(api.KindReboot)}, "plan": {string(plan)}}
+	estimate, err := get[api.Price](ctx, f.Client, "/v1/price?"+query.Encode())
+	if err != nil {
+		return nil //nolint:nilerr // an urgent fix goes on without a preview
+	}
+	s.Plan = cmp.Or(estimate.Plan, &s.Rollout.Plan)
+	if s.Plan.HasWaves() || len(s.Agents) < 2 {
+		return nil
+	}
+	return api.Errorf(api.CodeConflict, "nothing is done, because no machine would go first until all nodes have this version of RedFlag").
+		WithHint("upgrade them, or pass a policy that has the key wave: redflag patches fix CVE --file POLICY")
 }
 
 // hurried returns a plan with what Now and Urgent lift.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"redflag/api"
-	"redflag/internal/base/backoff"
 	"redflag/internal/base/text"
 	"redflag/policy/blocked"
 )
@@ -30,7 +29,7 @@ func (p *planning) reboot(install *Step) (*Step, error) {
 	}
 	s.Rollout.Selector = api.Selector{Agents: s.Agents} // however many they are, no other machine may reboot
 	for _, o := range earlier {
-		if o.State == api.RolloutRunning && p.isSlower(&o) {
+		if hasWork(&o) && p.isSlower(&o) {
 			s.replaces = o.ID
 		} else if p.takeOver(s, &o, members) {
 			return s, err
@@ -74,20 +73,12 @@ func appliesTo(b *api.PatchBlock, a *api.Agent) bool {
 
 // cancelAfterSoak ends a slower reboot. Its soaks come first, because the new rollout does not have the rebooted machines.
 func (f *Fix) cancelAfterSoak(ctx context.Context, id string) error {
-	for first := true; ; first = false {
-		o, err := get[api.Rollout](ctx, f.Client, "/v1/rollouts/"+id)
-		switch {
-		case err != nil:
-			return err
-		case o.State != api.RolloutRunning:
-			return api.Errorf(api.CodeConflict, "the earlier rollout %s is %s by now", id, o.State).WithHint("repeat the command")
-		case o.Soaking == 0:
-			return f.Client.Do(ctx, http.MethodPost, "/v1/rollouts/"+id+"/cancel", nil, nil)
-		case first:
-			f.Warn("the reboot waits for the soak of the machines that have gone first", "redflag rollout show "+id+" says when it ends")
-		}
-		if !backoff.Sleep(ctx, time.Second) {
-			return ctx.Err()
-		}
+	o, err := f.AwaitSoaks(ctx, id)
+	if err != nil {
+		return err
 	}
+	if !o.GoesOn() {
+		return api.Errorf(api.CodeConflict, "the earlier rollout %s is %s by now", id, o.State).WithHint("repeat the command")
+	}
+	return f.Client.Do(ctx, http.MethodPost, "/v1/rollouts/"+id+"/cancel", nil, nil)
 }

@@ -38,7 +38,7 @@ func (f *Fix) groups(ctx context.Context, d *Finding) ([]group, error) {
 	}
 	signed, silent, unverified := f.signedRules(ctx)
 	known = append(known, signed...)
-	f.markCanaries(known, d)
+	markCanaries(known, d)
 	groups := divide(known, f.Default, d.all)
 	return groups, f.checkRules(groups, silent, unverified)
 }
@@ -196,8 +196,16 @@ func (f *Fix) rulesOf(ctx context.Context, name string, signed *api.TargetCustom
 // could skip these parts anyway, but it must not get an operator's signature for passing a hold, a freeze or a window.
 func paceOf(plan *api.Plan) api.Plan {
 	return api.Plan{
-		Waves: plan.Waves, RegionOrder: plan.RegionOrder, Soak: plan.Soak, SuccessPercent: plan.SuccessPercent, MaxFailurePercent: plan.MaxFailurePercent,
+		Waves: namedWaves(plan), RegionOrder: plan.RegionOrder, Soak: plan.Soak, SuccessPercent: plan.SuccessPercent, MaxFailurePercent: plan.MaxFailurePercent,
 		Windows: plan.Windows, Gates: plan.Gates, PerSite: plan.PerSite, PerLabel: plan.PerLabel, FetchAhead: plan.FetchAhead, FetchWindows: plan.FetchWindows,
-		DownloadEarly: plan.DownloadEarly,
+		NoFailures: plan.NoFailures, NoSoak: plan.NoSoak, NoSiteLimit: plan.NoSiteLimit, NoEarlyDownload: plan.NoEarlyDownload,
 	}
+}
+
+// namedWaves returns the waves of a rollout's plan, unless the cluster has chosen them for that rollout's machines.
+func namedWaves(plan *api.Plan) []api.Wave {
+	if plan.DefaultWaves {
+		return nil
+	}
+	return plan.Waves
 }

@@ -30,6 +30,8 @@ type Step struct {
 
 	Agents  []string                 `json:"agents"`
 	Rollout api.CreateRolloutRequest `json:"rollout"`
+	// Plan is that of Rollout with the cluster's defaults, or nil if the cluster has not told it.
+	Plan *api.Plan `json:"plan,omitempty"`
 	// Started says that the rollout exists already.
 	Started bool `json:"started,omitempty"`
 	// After has the rollouts of the steps with canaries, which must have succeeded before this step starts.
@@ -46,9 +48,8 @@ type Step struct {
 	signed   bool
 	// replaces is a slower rollout that would reboot the machines a second time.
 	replaces string
-	// hasCanary says that the rollout has a canary, and soak is that of the policy.
+	// hasCanary says that the rollout has a canary.
 	hasCanary bool
-	soak      api.Duration
 }
 
 // planning is the work of Fix.Plan for one group.
@@ -82,6 +83,11 @@ func (f *Fix) Plan(ctx context.Context, d *Finding) (steps []*Step, problems []e
 		return nil, nil, err
 	}
 	steps, problems = p.stepsFor(ctx, groups)
+	for _, s := range steps {
+		if err := f.completePlan(ctx, s); err != nil {
+			return nil, nil, err
+		}
+	}
 	return steps, problems, ctx.Err()
 }
 
@@ -160,24 +166,23 @@ func (p *planning) unused(name string) string {
 func (p *planning) newStep(kind api.Kind, members []*FixMachine) *Step {
 	g := p.group
 	s := &Step{Policy: g.Name, File: g.File, FromSet: g.set, Install: g.Install, RebootForServices: g.Approval.RebootForServices, Agents: namesOf(members)}
-	s.soak = g.Plan.Soak
 	s.Rollout = api.CreateRolloutRequest{
 		Kind: kind, Selector: p.selectorOf(g, p.finding, members), Plan: p.planFor(g.Plan, members), Reason: "fix " + text.Some(p.Targets(), len(p.Targets()), 3),
 	}
 	return s
 }
 
-// unfinished returns the rollouts of a kind that an earlier call has created for the group, and that have not ended.
+// unfinished returns the rollouts of a kind that an earlier call has created for the group, and that are not over.
 func (p *planning) unfinished(kind api.Kind) []api.Rollout {
 	mark := p.mark()
 	return slices.DeleteFunc(slices.Clone(p.all), func(o api.Rollout) bool {
-		return o.Kind != kind || o.State.Ended() || o.FollowUpOf != "" || o.RetryOf != "" || !strings.Contains(o.ID, mark) || p.isOvertaken(&o)
+		return o.Kind != kind || o.IsOver() || o.FollowUpOf != "" || o.RetryOf != "" || !strings.Contains(o.ID, mark) || p.isOvertaken(&o)
 	})
 }
 
 // isOvertaken reports whether a running install has nothing left to do, because the faster one beside it is done.
 func (p *planning) isOvertaken(o *api.Rollout) bool {
-	return o.Kind == api.KindInstall && o.State == api.RolloutRunning && slices.ContainsFunc(p.all, func(faster api.Rollout) bool {
+	return o.Kind == api.KindInstall && hasWork(o) && slices.ContainsFunc(p.all, func(faster api.Rollout) bool {
 		isBeside := strings.HasPrefix(faster.ID, o.ID+".") && faster.Version == o.Version && faster.FollowUpOf+faster.RetryOf == ""
 		return isBeside && faster.State == api.RolloutDone && faster.Failures() == 0
 	})
@@ -187,7 +192,10 @@ func (p *planning) isOvertaken(o *api.Rollout) bool {
 // rollout always does, so that repeating the command never passes a halt. An install that is too slow gets a faster
 // rollout beside it: an abort would block its versions, and it finds nothing left to do.
 func (p *planning) takeOver(s *Step, o *api.Rollout, machines []*FixMachine) bool {
-	running := o.State == api.RolloutRunning
+	if o.State == api.RolloutDone && !hasWork(o) && len(machines) > 0 { // only its soaks are left
+		return false
+	}
+	running := hasWork(o)
 	if running && slices.ContainsFunc(machines, func(m *FixMachine) bool { return !o.Selector.Matches(m.record) }) {
 		return false
 	}
@@ -195,8 +203,8 @@ func (p *planning) takeOver(s *Step, o *api.Rollout, machines []*FixMachine) boo
 	if running && p.isSlower(o) {
 		s.Rollout.ID = p.unused(o.ID)
 		s.Rollout.Selector = o.Selector // with its canaries, which may have the fix without having proved it
-		s.Rollout.Plan.Waves = o.Plan.Waves
-		s.Rollout.Plan.Soak = o.Plan.Soak
+		s.Rollout.Plan.Waves = namedWaves(&o.Plan)
+		s.Rollout.Plan.Soak, s.Rollout.Plan.NoSoak = o.Plan.Soak, o.Plan.NoSoak
 		s.Beside = o.ID
 		return true
 	}
@@ -206,7 +214,7 @@ func (p *planning) takeOver(s *Step, o *api.Rollout, machines []*FixMachine) boo
 
 // continues makes a step that of an existing rollout.
 func (s *Step) continues(o *api.Rollout) {
-	s.Started = true
+	s.Started, s.Plan = true, &o.Plan
 	s.Rollout = api.CreateRolloutRequest{ID: o.ID, Kind: o.Kind, Artifact: o.Artifact, Version: o.Version, Selector: o.Selector, Plan: o.Plan}
 }
 

@@ -134,7 +134,7 @@ func rebootsFor(canary FixState) (*planning, []group) {
 		r.Plan.Soak = 7
 	}
 	f := &Fix{Packages: d.packages, Machines: api.Selector{All: true}, Default: policyFor("", api.Selector{All: true})}
-	f.markCanaries(known, d)
+	markCanaries(known, d)
 	return &planning{Fix: f, finding: d}, divide(known, f.Default, d.all)
 }
 
@@ -153,7 +153,11 @@ func TestPoliciesWithoutACanaryWait(t *testing.T) {
 	require.True(t, steps[0].Started)
 	require.Equal(t, []string{first.ID}, steps[1].After)
 
-	p.all[0].State = api.RolloutDone
+	p.all[0].State, p.all[0].Soaking = api.RolloutDone, 1
+	steps, _ = p.stepsFor(t.Context(), groups)
+	require.Equal(t, []string{first.ID}, steps[1].After, "a rollout is done before its soak ends")
+
+	p.all[0].Soaking = 0
 	steps, _ = p.stepsFor(t.Context(), groups)
 	require.Len(t, steps, 1)
 	require.Empty(t, steps[0].After)
@@ -189,8 +193,8 @@ func TestNowKeepsTheWindowsForLateMachines(t *testing.T) {
 	require.Equal(t, api.Plan{Windows: nights, FetchWindows: nights, IgnoreWindows: true}, plan)
 }
 
-func TestSomeMachineOfAFixGoesFirst(t *testing.T) {
-	f := &Fix{Default: &Policy{Plan: api.Plan{MaxFailurePercent: 10}}}
+func TestFixLeavesOutCanariesThatProveNothing(t *testing.T) {
+	f := &Fix{}
 	canaries, one, quarter := api.Wave{Labels: with("canary").Labels}, api.Wave{Agents: 1}, api.Wave{Percent: 25}
 	a, b := fixMachine("a", FixMissing), fixMachine("b", FixMissing)
 	for name, c := range map[string]struct {
@@ -199,13 +203,11 @@ func TestSomeMachineOfAFixGoesFirst(t *testing.T) {
 	}{
 		"the canary is affected":  {[]*FixMachine{a, fixMachine("c", FixMissing, "canary")}, []api.Wave{canaries, quarter}, []api.Wave{canaries, quarter}},
 		"the canary is offline":   {[]*FixMachine{a, fixMachine("c", FixUnknown, "canary")}, []api.Wave{canaries, quarter}, []api.Wave{one, quarter}},
-		"no canary is affected":   {[]*FixMachine{a, b}, []api.Wave{canaries}, []api.Wave{one}},
-		"the policy has no waves": {[]*FixMachine{a, b}, nil, []api.Wave{one}},
-		"there is one machine":    {[]*FixMachine{a}, nil, nil},
+		"no canary is affected":   {[]*FixMachine{a, b}, []api.Wave{canaries}, nil},
+		"the policy has no waves": {[]*FixMachine{a, b}, nil, nil},
 	} {
 		plan := f.planFor(api.Plan{Waves: c.policy}, c.members)
-		require.Equal(t, c.want, plan.Waves, name)
-		require.Equal(t, 10, plan.MaxFailurePercent, name)
+		require.Equal(t, fmt.Sprint(c.want), fmt.Sprint(plan.Waves), name)
 		require.NoError(t, plan.Validate(), name)
 	}
 }
@@ -245,4 +247,47 @@ func TestRepeatedFixNeverPassesAHalt(t *testing.T) {
 
 	earlier.Selector = with("till")
 	require.False(t, p.takeOver(&Step{}, &earlier, missing), "that rollout does not have the machine")
+}
+
+func TestFixFollowsWhatAPolicyHasNamed(t *testing.T) {
+	zeros := api.Plan{NoFailures: true, NoSoak: true, NoSiteLimit: true, NoEarlyDownload: true}
+	last := zeros
+	last.Waves, last.DefaultWaves, last.Completed = []api.Wave{{Agents: 1}, {Percent: 10}}, true, true
+	require.Equal(t, zeros, paceOf(&last))
+}
+
+func TestLabelledCanariesGoFirstWithoutAWave(t *testing.T) {
+	canary, till := fixMachine("canary", FixMissing), fixMachine("till", FixMissing)
+	canary.record.Labels[api.CanaryLabel] = api.CanaryRing
+	markCanaries([]rules{{Policy: policyFor("weekly", api.Selector{All: true})}}, findingOf(canary, till))
+	require.True(t, canary.isCanary)
+	require.False(t, till.isCanary)
+}
+
+func TestCanaryProvesAFixAfterItsSoak(t *testing.T) {
+	r := &api.Rollout{State: api.RolloutDone, Counts: map[api.State]int{api.StateSucceeded: 1}, Soaking: 1}
+	require.False(t, Proves(r))
+	r.Soaking = 0
+	require.True(t, Proves(r))
+	r.Unwell = 1
+	require.False(t, Proves(r))
+}
+
+func TestRepeatedFixContinuesADoneRolloutOnlyForItsOfflineMachines(t *testing.T) {
+	p := &planning{Fix: &Fix{}}
+	missing := []*FixMachine{fixMachine("a", FixMissing)}
+	done := api.Rollout{State: api.RolloutDone, Selector: api.Selector{All: true}, Counts: map[api.State]int{api.StateKeptBack: 1}, Soaking: 1}
+	require.False(t, p.takeOver(&Step{}, &done, missing), "it would not try the machine again")
+	done.Counts[api.StatePending] = 1
+	require.True(t, p.takeOver(&Step{}, &done, missing))
+}
+
+func TestFixNeverReachesAllMachinesAtOnceUnasked(t *testing.T) {
+	r := newRig(t)
+	f, s := &Fix{Runner: r.Runner}, &Step{Agents: []string{"a", "b"}}
+	r.answers["/v1/price"] = api.Price{Plan: &api.Plan{Waves: []api.Wave{{Agents: 1}}, DefaultWaves: true, Completed: true}}
+	require.NoError(t, f.completePlan(t.Context(), s))
+	require.True(t, s.Plan.DefaultWaves)
+	r.answers["/v1/price"] = api.Price{}
+	require.ErrorContains(t, f.completePlan(t.Context(), s), "no machine would go first")
 }

@@ -123,7 +123,7 @@ func (r *run) signedText(last *api.SignedPolicy, failure error) *api.SignedPolic
 	return signed
 }
 
-// firstWave returns the first wave of the policy's rollouts, or nil.
+// firstWave returns the first wave that the policy names, or nil. The default plan needs no label, so no canary is missing then.
 func (p *Policy) firstWave() *api.Wave {
 	if len(p.Plan.Waves) == 0 {
 		return nil

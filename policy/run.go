@@ -307,7 +307,7 @@ func (r *run) oldSets(ctx context.Context) (old []string, err error) {
 		set := t.Custom.Version
 		date, own := r.dateOf(set)
 		inUse := slices.ContainsFunc(assigned, func(a api.Assignment) bool { return a.Artifact == api.PatchesArtifact && a.Version == set }) ||
-			slices.ContainsFunc(r.rollouts, func(o api.Rollout) bool { return o.Version == set && !o.State.Ended() })
+			slices.ContainsFunc(r.rollouts, func(o api.Rollout) bool { return o.Version == set && !o.IsOver() })
 		if own && !inUse && time.Since(date) > r.WithdrawAfter {
 			old = append(old, set)
 		}

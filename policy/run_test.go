@@ -147,3 +147,13 @@ func TestMissingFileIsReportedOnceMachinesKeepUpdatesBack(t *testing.T) {
 	r.rollouts[0].Counts = map[api.State]int{api.StateKeptBack: 1}
 	require.Contains(t, r.missingFile(t.Context(), r.today).Message, "curl.deb is wrong")
 }
+
+func TestExtraSetInheritsAPointOfNoReturn(t *testing.T) {
+	r := newRig(t)
+	r.Install = &api.Install{CheckServices: true}
+	base := &drafting.Base{Name: r.today}
+	require.Equal(t, r.Install, r.installFrom(base))
+	r.signed.Targets[api.TargetPath(api.PatchesArtifact, r.today)] = trust.Target{Custom: api.TargetCustom{Install: &api.Install{Irreversible: true}}}
+	require.True(t, r.installFrom(base).Irreversible)
+	require.Equal(t, r.Install, r.installFrom(nil))
+}

@@ -14,6 +14,11 @@ import (
 	"redflag/policy/drafting"
 )
 
+// hasWork reports whether a rollout may still change machines. One that is done may, if some of them are offline.
+func hasWork(o *api.Rollout) bool {
+	return o.State == api.RolloutRunning || o.GoesOn() && o.Unfinished() > 0
+}
+
 // isComing reports whether running sets bring all that a draft would install.
 func isComing(d *drafting.Draft) bool {
 	return !slices.ContainsFunc(wanted(d), func(i int) bool { return len(d.Pending[i].BroughtBy) == 0 })
@@ -45,7 +50,7 @@ func (r *run) repeated(ctx context.Context, d *drafting.Draft) (rollout string, 
 func (r *run) keptBackIn(ctx context.Context, d *drafting.Draft) (rollout string, err error) {
 	for _, o := range r.rollouts {
 		onlyKeptBack := o.Counts[api.StateKeptBack] > 0 && o.Failures() == 0
-		if o.State != api.RolloutRunning || !onlyKeptBack || o.Selector.String() != r.Approval.Machines.String() {
+		if !hasWork(&o) || !onlyKeptBack || o.Selector.String() != r.Approval.Machines.String() {
 			continue
 		}
 		set, err := r.readSet(ctx, o.Version)

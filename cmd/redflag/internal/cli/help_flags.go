@@ -49,7 +49,7 @@ var GroupsOf = map[string][]FlagNames{
 	"patches approve": {
 		{commonFlags, "security to reboot dry-run yes"},
 		{"Which updates", "older-than from only except cve release"},
-		{"How machines install", "check check-within contact-within step-timeout allow-remove keep-unused reboot-for-services"},
+		{"How machines install", "check check-within contact-within step-timeout allow-remove keep-unused reboot-for-services no-rollback"},
 		{"Repositories", "keyring confirmed-only source-urls"},
 		{"Signing", "keys role passphrase-file"},
 	},

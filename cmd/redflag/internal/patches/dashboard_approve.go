@@ -17,7 +17,7 @@ import (
 
 // pageFlags are the flags of "patches approve" that the page may set. None of them names a file or
 // a server, or skips a check.
-var pageFlags = []string{"to", "from", "security", "cve", "older-than", "only", "except", "reboot", "reboot-for-services", "check", "allow-remove", "keep-unused", "confirmed-only", "release"}
+var pageFlags = []string{"to", "from", "security", "cve", "older-than", "only", "except", "reboot", "reboot-for-services", "check", "allow-remove", "keep-unused", "confirmed-only", "release", "no-rollback"}
 
 // pageApprover approves patch sets for the dashboard with the steps of "patches approve", so that
 // both run the same checks and show the same messages.

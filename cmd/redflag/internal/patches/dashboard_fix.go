@@ -199,7 +199,7 @@ func (f *pageFix) state() *approvals.Fix {
 func pageStep(s *policy.Step) approvals.FixStep {
 	step := approvals.FixStep{
 		Rollout: s.Rollout.ID, Kind: s.Rollout.Kind, Agents: s.Agents, After: s.After,
-		Packages: s.Packages, Signs: s.Draft != nil, Rules: sourceOfRules(s), Order: orderText(&s.Rollout.Plan),
+		Packages: s.Packages, Signs: s.Draft != nil, Rules: sourceOfRules(s), Order: orderText(s),
 	}
 	if s.Rollout.Kind == api.KindInstall && !s.Started {
 		step.Checks = checksText(s.Install)

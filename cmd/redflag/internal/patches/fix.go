@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"redflag/api"
-	"redflag/cmd/redflag/internal/artifacts"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/keys"
 	"redflag/cmd/redflag/internal/rollouts"
@@ -34,9 +33,9 @@ Each machine gets the checks, reboots, waves and exceptions of its policy. They 
 file on this computer. Without the file, the checks and reboots come from the last set that the policy
 has signed, and the waves from that set's rollout; except: is then not known. A machine with several
 policies follows a file before a signed set, and then the one with the fewest machines. A machine
-without one gets the rules that patches setup would write. Machines whose policy has no canary wait
-until the rollouts with canaries have succeeded. If no canary is both affected and online, one other
-machine goes first.
+without one gets the defaults of patches approve and rollout create. Machines whose policy has no canary
+wait until the rollouts with canaries have succeeded, and their soaks have ended. If no canary is both
+affected and online, one other machine goes first.
 
 A machine that has the fix and still runs the old code is rebooted, if its policy would do that and no
 package of the fix is blocked. A machine that is offline gets the same set as the others of its policy
@@ -205,14 +204,11 @@ func (x *fixFlags) readLocal(cmd *cobra.Command, client *api.Client) error {
 	return nil
 }
 
-// defaultPolicy returns the rules that patches setup writes into a new policy.
+// defaultPolicy returns the rules of an approval and a rollout without flags.
 func defaultPolicy(client *api.Client, bar *cli.Bar) (p *policy.Policy, err error) {
 	a := &approval{}
 	a.command() // for the defaults of its flags
-	a.rebootForServices = true
-	a.how.Checks = []string{artifacts.CheckServices}
-	canaries := api.Wave{Labels: map[string]string{ringLabel: canaryRing}}
-	p = &policy.Policy{Plan: api.Plan{Waves: []api.Wave{canaries}, Soak: api.Duration(defaultSoak)}}
+	p = &policy.Policy{}
 	if p.Install, err = a.install(); err != nil {
 		return nil, err
 	}
@@ -283,7 +279,8 @@ func (x *fixFlags) take(ctx context.Context, cmd *cobra.Command, report *fixRepo
 		x.printWaits(cmd, started)
 	}
 	for _, id := range started {
-		r, err := rollouts.Await(cmd, x.Client, id)
+		isAwaited := slices.ContainsFunc(report.Steps, func(s *policy.Step) bool { return slices.Contains(s.After, id) })
+		r, err := x.await(ctx, cmd, id, isAwaited)
 		if err != nil {
 			return err
 		}
@@ -293,6 +290,19 @@ func (x *fixFlags) take(ctx context.Context, cmd *cobra.Command, report *fixRepo
 		}
 	}
 	return nil
+}
+
+// await returns a rollout once it is done or has stopped. If other steps wait for it, its soaks must have ended too.
+func (x *fixFlags) await(ctx context.Context, cmd *cobra.Command, id string, isAwaited bool) (api.Rollout, error) {
+	for {
+		r, err := rollouts.Await(cmd, x.Client, id)
+		if err != nil || !isAwaited || !r.GoesOn() || r.Soaking == 0 {
+			return r, err
+		}
+		if _, err := x.AwaitSoaks(ctx, id); err != nil {
+			return r, err
+		}
+	}
 }
 
 // note shows a rollout unless it has succeeded everywhere, and notes its failure.

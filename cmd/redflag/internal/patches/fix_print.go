@@ -38,7 +38,7 @@ func (x *fixFlags) printStep(cmd *cobra.Command, s *policy.Step) {
 		verb = "Reboot"
 	}
 	fmt.Fprintf(out, "\n%s %s, with %s:\n", verb, someOf(s.Agents), cli.Plain(sourceOfRules(s)))
-	lines := []string{"order: " + orderText(&s.Rollout.Plan)}
+	lines := []string{"order: " + cli.Plain(orderText(s))}
 	if s.Rollout.Kind == api.KindInstall {
 		lines = append(lines, "checks: "+checksText(s.Install), "reboot: "+rebootText(s))
 	}
@@ -78,21 +78,16 @@ func sourceOfRules(s *policy.Step) string {
 	return "the default rules"
 }
 
-func orderText(plan *api.Plan) string {
-	var waves []string
-	for _, w := range plan.Waves {
-		if w.Agents > 0 {
-			waves = append(waves, machines(w.Agents))
-		} else {
-			waves = append(waves, w.String())
-		}
+func orderText(s *policy.Step) string {
+	plan := s.Plan
+	if plan == nil {
+		return "not known before the rollout starts"
 	}
-	if len(waves) == 0 {
-		waves = plan.RegionOrder
-	}
-	order := "all at once"
-	if len(waves) > 0 {
-		order = strings.Join(waves, ", then ") + ", then the others"
+	order := rollouts.PlanText(plan)
+	if len(s.Agents) == 1 {
+		order = "one machine"
+	} else if plan.HalfSite {
+		order += "; half of each site at a time"
 	}
 	if plan.Soak > 0 {
 		order += "; soak " + plan.Soak.String()
@@ -111,7 +106,11 @@ func checksText(how *api.Install) string {
 	for _, c := range how.Checks {
 		checks = append(checks, string(c.Kind)+":"+c.Target)
 	}
-	return cli.OrDash(strings.Join(checks, ", "))
+	text := cli.OrDash(strings.Join(checks, ", "))
+	if how.Irreversible {
+		text += "; no rollback"
+	}
+	return text
 }
 
 func rebootText(s *policy.Step) string {

@@ -68,6 +68,9 @@ the machine still checks the signatures of the distribution.
 Updates are known from the last scans. "Older than" counts from the time at which the mesh
 first saw a version. Packages on hold stay as they are.
 
+A machine undoes the set if a service or a container dies before the soak ends, or if the set
+cuts it off from the nodes. With --no-rollback nothing ever undoes it.
+
 A version that a halted or stopped set has blocked gets a warning with the failure. If you sign,
 this set overrides that block. With --security, sources for another release of Debian or Ubuntu
 than a machine's own are left out; without it they get a warning.
@@ -92,8 +95,9 @@ and remove on the machines of the dry run, changes their repositories, and has n
 	f.StringArrayVar(&a.rule.Except, "except", nil, "leave out packages with a matching name, such as 'linux-image*'; may be a list, or repeated")
 	f.StringArrayVar(&a.from, "from", nil, "test machines, such as label:ring=canary; updates that the test machines are still missing are not approved")
 	f.StringVar(&a.reboot, "reboot", string(api.RebootIfNeeded), fmt.Sprintf("whether machines reboot after the install, one of %v", api.RebootPolicies))
-	f.BoolVar(&a.rebootForServices, "reboot-for-services", false, "with --reboot if-needed, also reboot a machine whose services still run replaced code after the install")
-	f.StringArrayVar(&a.how.Checks, "check", nil, "health check after the install, such as unit:nginx.service, or services (no service or container that was running has died, until the soak ends); if the check fails, the machine reinstalls the previous package versions (from saved copies with apt, otherwise only if its repositories still offer them); may be repeated")
+	f.BoolVar(&a.rebootForServices, "reboot-for-services", true, "with --reboot if-needed, also reboot a machine whose services still run replaced code after the install; with --reboot-for-services=false, only if a package asks for it")
+	f.BoolVar(&a.how.NoRollback, "no-rollback", false, "mark the set as a point of no return: machines never undo it, even if a service dies or the network is lost, and rollout rollback refuses it")
+	f.StringArrayVar(&a.how.Checks, "check", nil, "health check after the install, such as unit:nginx.service; the check services (no service or container that was running has died, until the soak ends) is on by default; if the check fails, the machine reinstalls the previous package versions (from saved copies with apt, otherwise only if its repositories still offer them); may be repeated")
 	f.DurationVar(&a.how.Within, "check-within", 0, "time within which every check must pass (default 1m)")
 	f.DurationVar(&a.contact, "contact-within", 0, "roll a machine back if it cannot reach any node within this time after the install; 0 disables this (default 10m, or the value of --step-timeout if that is shorter)")
 	f.DurationVar(&a.how.StepTimeout, "step-timeout", 0, "stop a package's install script after this time without progress; a script that keeps making progress may run twelve times as long (default 10m)")
@@ -183,11 +187,11 @@ func (a *approval) run(cmd *cobra.Command, version string) error {
 	if cli.WantsJSON(cmd) {
 		return cli.PrintJSON(cmd.OutOrStdout(), published)
 	}
-	return cli.Printf(cmd, "approved %s: %s\n  next: %s\n", version, cli.Counted(len(draft.Set.Packages), "package"), a.rolloutHint(version, of.Machines))
+	return cli.Printf(cmd, "approved %s: %s\n  next: %s\n", version, cli.Counted(len(draft.Set.Packages), "package"), a.rolloutHint(version))
 }
 
 // rolloutHint returns the command that installs a set on the machines for which it was approved.
-func (a *approval) rolloutHint(version string, machines api.Selector) string {
+func (a *approval) rolloutHint(version string) string {
 	words := []string{"redflag rollout create", version}
 	for _, to := range a.to {
 		if strings.ContainsAny(to, " \t") {
@@ -195,11 +199,7 @@ func (a *approval) rolloutHint(version string, machines api.Selector) string {
 		}
 		words = append(words, "--to", to)
 	}
-	hint := strings.Join(words, " ")
-	if len(machines.Agents) > 0 { // a wave of canaries is refused unless one of these machines is one
-		return hint
-	}
-	return hint + " --wave label:ring=canary --wave 25% --soak 30m"
+	return strings.Join(words, " ")
 }
 
 // publisher opens the signing keys.
@@ -211,14 +211,18 @@ func (a *approval) publisher(client *api.Client, opts signing.Options) (*publish
 	return &publish.Publisher{Client: client, Keys: repo, Dir: a.keys, Role: a.role, Level: patchSetLevel}, nil
 }
 
-// install returns how machines install the set.
+// install returns how machines install the set. Approvals by hand and from the dashboard, policies and fixes all get
+// their defaults from here and from the flags.
 func (a *approval) install() (*api.Install, error) {
 	how, err := a.how.Install()
 	if err != nil {
 		return nil, err
 	}
 	how.Reboot = api.RebootPolicy(strings.ToLower(a.reboot))
-	how.ContactWithin = cmp.Or(how.ContactWithin, api.Duration(a.how.ContactTime()))
+	if !how.Irreversible {
+		how.ContactWithin = cmp.Or(how.ContactWithin, publish.ContactTime(how))
+		how.CheckServices = how.CheckServices || !a.given("release") // an upgrade can go back only to its earlier kernel
+	}
 	if a.given("contact-within") {
 		how.ContactWithin = api.Duration(a.contact)
 	}
@@ -286,7 +290,7 @@ func (a *approval) preview(ctx context.Context, of *drafting.Approval) (*preview
 	if err != nil {
 		return nil, err
 	}
-	p := &preview{Draft: draft}
+	p := &preview{Draft: draft, irreversible: a.how.NoRollback}
 	if len(draft.Set.Packages) == 0 {
 		return p, nil
 	}

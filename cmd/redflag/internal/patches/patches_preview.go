@@ -28,9 +28,10 @@ type preview struct {
 	Deltas   []api.DeltaForecast `json:"deltas,omitempty"`
 	Estimate *api.Price          `json:"price,omitempty"`
 
-	ofPolicy   bool  // its options are keys of a file, not flags
-	noForecast error // why Deltas is empty
-	noEstimate error // why Price is nil
+	ofPolicy     bool  // its options are keys of a file, not flags
+	irreversible bool  // it is approved with --no-rollback
+	noForecast   error // why Deltas is empty
+	noEstimate   error // why Price is nil
 }
 
 func (p *preview) print(cmd *cobra.Command) error {
@@ -160,7 +161,10 @@ func (p *preview) printRemovals(out io.Writer) {
 		fmt.Fprintf(out, "machines may remove these packages if an update requires it: %s\n", strings.Join(p.Set.Removals, ", "))
 	}
 	if p.Set.RebootForServices {
-		fmt.Fprintln(out, "a machine also reboots if a service still runs replaced code after the install")
+		fmt.Fprintln(out, "a machine also reboots if a service still runs replaced code after the install; "+p.option("--reboot-for-services=false", "reboot-for-services: false")+" leaves that out")
+	}
+	if p.irreversible {
+		fmt.Fprintln(out, "there is no rollback: a machine keeps this set, even if it fails a health check or loses contact")
 	}
 	if p.Set.RemoveUnused {
 		fmt.Fprintln(out, "old kernels will be removed, as will packages that only the replaced versions needed; "+p.option("--keep-unused", "keep-unused: true")+" keeps them")

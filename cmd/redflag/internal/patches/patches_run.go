@@ -22,7 +22,6 @@ is not a node, with the key of a role that signs only patch sets (redflag keys d
 
   when: second tuesday 02:00-05:00 Europe/Berlin
   security: true
-  wave: label:ring=canary
   soak: 1h
   window: daily 02:00-05:00 Europe/Berlin
 
@@ -30,15 +29,14 @@ is not a node, with the key of a role that signs only patch sets (redflag keys d
   name            the end of the names of its sets and rollouts, DATE-NAME (default: the file's name)
   scan            whether the machines scan first (default true)
   withdraw-after  the age from which it withdraws its sets that are no longer assigned (default: never)
-  download-early  whether machines download before their window; unlike with fetch-ahead, they
-                  install only if a node allows it then (default false)
 
 The other keys are flags of patches approve:
   to, security, older-than, only, except, from, reboot, reboot-for-services, check, check-within, contact-within,
-  step-timeout, allow-remove, keep-unused, keyring, source-urls, confirmed-only (default true), rehearse-within
+  no-rollback, step-timeout, allow-remove, keep-unused, keyring, source-urls, confirmed-only (default true), rehearse-within
 and of rollout create:
-  wave, region-order, soak, success-threshold, max-failure-ratio, window, gate, per-site,
+  wave, region-order, soak, success-threshold, max-failure-ratio, window, gate, per-site, download-early,
   per-label, fetch-ahead, fetch-window, urgent, override-holds-after, retry, no-retry, timeout, expires
+Without wave, the machines with the label ring=canary go first, or else one machine.
 
 In a policy that the cluster does not know yet, when, window and fetch-window must name their time
 zone. In one that is in force, they are in UTC without a zone.

@@ -26,7 +26,7 @@ const policyDir = "/etc/redflag/policies"
 // policyFlags are the flags of "patches approve" that are keys of a policy too.
 var policyFlags = []string{
 	"to", "security", "older-than", "only", "except", "from", "reboot", "check", "check-within", "step-timeout", "allow-remove", "keep-unused",
-	"contact-within", "keyring", "source-urls", "confirmed-only", "rehearse-within", "reboot-for-services",
+	"contact-within", "keyring", "source-urls", "confirmed-only", "rehearse-within", "reboot-for-services", "no-rollback",
 }
 
 // policyFiles returns the files that paths name. Of a directory these are its YAML files, which may be none.

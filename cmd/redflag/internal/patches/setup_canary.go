@@ -14,12 +14,6 @@ import (
 	"redflag/cmd/redflag/internal/cli"
 )
 
-// The label of canaries.
-const (
-	ringLabel  = "ring"
-	canaryRing = "canary"
-)
-
 // recentPoll is the age of a poll up to which a machine is suggested as the canary.
 const recentPoll = 10 * time.Minute
 
@@ -38,7 +32,7 @@ func (c *canaryStep) flags(f *pflag.FlagSet) {
 
 func (c *canaryStep) ask(ctx context.Context, s *setup) error {
 	suggested := defaultCanaries(s.agents)
-	hasOwnWindow := s.setting(labelLayer(ringLabel, canaryRing), api.SettingWindows) != ""
+	hasOwnWindow := s.setting(labelLayer(api.CanaryLabel, api.CanaryRing), api.SettingWindows) != ""
 	intro := "A machine that you name, such as " + s.agents[0].ID + ", may install and reboot at any time."
 	fallback := none
 	switch {
@@ -79,7 +73,7 @@ func (s *setup) machineID(name string) string {
 	return name
 }
 
-func isCanary(a *api.Agent) bool { return a.Labels[ringLabel] == canaryRing }
+func isCanary(a *api.Agent) bool { return a.Labels[api.CanaryLabel] == api.CanaryRing }
 
 func mayNotPatch(a *api.Agent) bool {
 	return a.Presence != nil && a.Presence.Readiness != nil && a.Presence.Readiness.MayNotPatch
@@ -97,7 +91,7 @@ func defaultCanaries(agents []api.Agent) (ids []string) {
 	for _, a := range agents {
 		online := a.Presence != nil && time.Since(a.Presence.LastPoll) < recentPoll
 		isServer := a.Presence != nil && a.ID == a.Presence.Node+"-host" // its restart would take the node away
-		isFree := a.Labels[ringLabel] == "" && !isServer
+		isFree := a.Labels[api.CanaryLabel] == "" && !isServer
 		if online && !mayNotPatch(&a) && isFree {
 			return []string{a.ID}
 		}
@@ -129,19 +123,19 @@ func (c *canaryStep) apply(ctx context.Context, s *setup) error {
 		if chosen == isCanary(&a) {
 			continue
 		}
-		change := api.LabelRequest{Remove: []string{ringLabel}}
+		change := api.LabelRequest{Remove: []string{api.CanaryLabel}}
 		result := "no longer has"
 		if chosen {
-			change = api.LabelRequest{Set: map[string]string{ringLabel: canaryRing}}
+			change = api.LabelRequest{Set: map[string]string{api.CanaryLabel: api.CanaryRing}}
 			result = "now has"
 		}
 		if err := s.label(ctx, a.ID, change); err != nil {
 			return err
 		}
-		s.sayf("%s %s the label %s=%s", a.ID, result, ringLabel, canaryRing)
+		s.sayf("%s %s the label %s=%s", a.ID, result, api.CanaryLabel, api.CanaryRing)
 	}
 	if c.named {
-		return s.setIfUnset(ctx, labelLayer(ringLabel, canaryRing), api.SettingWindows, "daily 00:00-24:00")
+		return s.setIfUnset(ctx, labelLayer(api.CanaryLabel, api.CanaryRing), api.SettingWindows, "daily 00:00-24:00")
 	}
 	if s.canaryWaits {
 		s.sayf("You have named no canary, so updates wait for the maintenance window on %s too. To lift that, repeat the setup with --canary %s", someOf(c.chosen), answerOf(c.chosen))

@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"redflag/api"
-	"redflag/cmd/redflag/internal/artifacts"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/cmd/redflag/internal/keys"
+	"redflag/internal/wire/protocol"
 	"redflag/policy"
 	"redflag/publish/ceremony"
 )
@@ -62,7 +62,23 @@ func (p *policyStep) ask(ctx context.Context, s *setup) error {
 	if err := p.findPolicies(ctx, s); err != nil {
 		return err
 	}
+	if err := s.checkDefaultPlan(ctx); err != nil {
+		return err
+	}
 	return p.askPatchDay(ctx, s)
+}
+
+// checkDefaultPlan refuses to write a new policy while the cluster would send its sets to all machines at once.
+func (s *setup) checkDefaultPlan(ctx context.Context) error {
+	if len(s.policy.values) > 0 {
+		return nil
+	}
+	var status api.TrustStatus
+	if err := s.get(ctx, "/v1/trust", &status); err != nil || status.Level > protocol.Floor {
+		return err
+	}
+	return api.Errorf(api.CodeConflict, "the canaries of a new policy go first only once all nodes have this version of RedFlag").
+		WithHint("upgrade them, and repeat the setup; redflag nodes lists their versions")
 }
 
 func (p *policyStep) askPatchDay(ctx context.Context, s *setup) error {
@@ -70,10 +86,6 @@ func (p *policyStep) askPatchDay(ctx context.Context, s *setup) error {
 	p.values = map[string]any{}
 	if len(current) == 0 {
 		p.values["security"] = true
-		p.values["reboot-for-services"] = true
-		p.values["download-early"] = true
-		p.values["check"] = []string{artifacts.CheckServices}
-		p.values["wave"] = "label:" + ringLabel + "=" + canaryRing
 	}
 	if len(current) == 0 || s.cmd.Flags().Changed("soak") {
 		p.values["soak"] = api.Duration(p.soak).String()

@@ -104,10 +104,10 @@ func TestSetupRemovesADataCap(t *testing.T) {
 func TestRepeatedSetupKeepsWhatIsSet(t *testing.T) {
 	s, sent := testSetup(t, "")
 	s.yes = true
-	s.agents[0].Labels = map[string]string{ringLabel: canaryRing}
+	s.agents[0].Labels = map[string]string{api.CanaryLabel: api.CanaryRing}
 	s.settings.Layers = []api.SettingValue{
 		{Layer: clusterLayer, Key: api.SettingWindows, Value: "sun 01:00-02:00"},
-		{Layer: labelLayer(ringLabel, canaryRing), Key: api.SettingWindows, Value: "mon 09:00-17:00"},
+		{Layer: labelLayer(api.CanaryLabel, api.CanaryRing), Key: api.SettingWindows, Value: "mon 09:00-17:00"},
 	}
 	require.NoError(t, s.run(t.Context(), clusterSteps()[1:]))
 	require.Empty(t, sent())
@@ -129,12 +129,12 @@ func TestOnlyANamedCanaryLosesItsWindow(t *testing.T) {
 		require.Equal(t, opens, strings.Contains(changes, allDay), typed)
 	}
 
-	changes, err := run("", func(s *setup) { s.agents[3].Labels[ringLabel] = canaryRing })
+	changes, err := run("", func(s *setup) { s.agents[3].Labels[api.CanaryLabel] = api.CanaryRing })
 	require.NoError(t, err)
 	require.Empty(t, changes, "a second setup does not take the label of the first for a choice")
 
 	changes, err = run("", func(s *setup) {
-		s.settings.Layers = []api.SettingValue{{Layer: labelLayer(ringLabel, canaryRing), Key: api.SettingWindows, Value: "daily " + allDay}}
+		s.settings.Layers = []api.SettingValue{{Layer: labelLayer(api.CanaryLabel, api.CanaryRing), Key: api.SettingWindows, Value: "daily " + allDay}}
 	})
 	require.ErrorContains(t, err, "needs a canary", "no machine inherits the window of a canary that is gone")
 	require.Empty(t, changes)
@@ -279,10 +279,11 @@ func TestPolicyTakesRebootInAnyCase(t *testing.T) {
 	require.Equal(t, api.RebootAlways, p.Install.Reboot)
 }
 
-func TestPolicyRebootsForServicesOnlyIfItSaysSo(t *testing.T) {
+func TestPolicyRebootsForServicesUnlessItSaysOtherwise(t *testing.T) {
 	for text, want := range map[string]bool{
-		"":                          false,
-		"reboot-for-services: true": true,
+		"":                           true,
+		"reboot-for-services: false": false,
+		"reboot-for-services: true":  true,
 		"reboot-for-services: true\nreboot: never": false,
 	} {
 		s, _ := testSetup(t, "")
