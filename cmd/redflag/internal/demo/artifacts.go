@@ -28,6 +28,9 @@ func (m *Mesh) publish(ctx context.Context, path, name, version string, how *api
 	return a, err
 }
 
+// allAtOnce is the plan of the chapters that show how machines download. The last chapter shows the default plan.
+var allAtOnce = api.Plan{Waves: []api.Wave{{Percent: 100}}, NoSiteLimit: true}
+
 // startInstall starts the rollout of a version.
 func (m *Mesh) startInstall(ctx context.Context, id string, a api.Artifact, to api.Selector, plan api.Plan) (api.Rollout, error) {
 	return m.client.CreateRollout(ctx, api.CreateRolloutRequest{ID: id, Kind: api.KindInstall, Artifact: a.Name, Version: a.Version, Selector: to, Plan: plan})

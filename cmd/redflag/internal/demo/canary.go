@@ -17,7 +17,7 @@ const BadRollout = "demo-bad-version"
 // canary is the agent that gets a version first, because it has canaryLabels.
 const canary = "us-east-agent-4"
 
-var canaryLabels = map[string]string{"ring": "canary"}
+var canaryLabels = map[string]string{api.CanaryLabel: api.CanaryRing}
 
 // BadVersion is what the demo found on the agents' disks after the rollout of a version that crashes.
 type BadVersion struct {
@@ -39,8 +39,7 @@ func (m *Mesh) stopBadVersion(ctx context.Context, s *Summary) error {
 		return err
 	}
 	m.Say("published %s %s, which crashes when it starts", checkout, badVersion)
-	plan := api.Plan{Waves: []api.Wave{{Labels: canaryLabels}}, MaxFailurePercent: 1}
-	r, err := m.startInstall(ctx, BadRollout, bad, api.Selector{All: true}, plan)
+	r, err := m.startInstall(ctx, BadRollout, bad, api.Selector{All: true}, api.Plan{})
 	if err != nil {
 		return err
 	}

@@ -35,7 +35,7 @@ func (m *Mesh) loseLeader(ctx context.Context, s *Summary) (err error) {
 		return err
 	}
 	m.Say("the other two nodes have elected %s, after %.1f s", elected.id, time.Since(killedAt).Seconds())
-	if _, err := m.startInstall(ctx, withoutLeaderID, m.goodCheckout, api.Selector{All: true}, api.Plan{}); err != nil {
+	if _, err := m.startInstall(ctx, withoutLeaderID, m.goodCheckout, api.Selector{All: true}, allAtOnce); err != nil {
 		return err
 	}
 	m.Say("started the rollout of %s %s without %s", checkout, goodVersion, killed.id)

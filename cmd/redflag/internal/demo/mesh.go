@@ -129,11 +129,11 @@ func (m *Mesh) startAgents(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	polls := settings{
+	hurried := settings{
 		api.SettingPollIdle: "1s", api.SettingPollPending: "1s", api.SettingPollDownloading: "1s",
-		api.SettingPollInstalling: "1s", api.SettingPollFailing: "1s",
+		api.SettingPollInstalling: "1s", api.SettingPollFailing: "1s", api.SettingSoak: "1s",
 	}
-	if err := m.set(ctx, api.SettingsLayer{}, polls); err != nil {
+	if err := m.set(ctx, api.SettingsLayer{}, hurried); err != nil {
 		return err
 	}
 	scratch := filepath.Join(m.Dir, "tmp") // for scans: every agent has one a day, also without a command

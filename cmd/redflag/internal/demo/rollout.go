@@ -24,7 +24,7 @@ func (m *Mesh) rollOut(ctx context.Context, s *Summary) error {
 		return err
 	}
 	start, before := time.Now(), m.net.crossed()
-	rollout, err := m.startInstall(ctx, rolloutID, artifact, api.Selector{All: true}, api.Plan{})
+	rollout, err := m.startInstall(ctx, rolloutID, artifact, api.Selector{All: true}, allAtOnce)
 	if err != nil {
 		return err
 	}

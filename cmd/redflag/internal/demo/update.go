@@ -29,7 +29,7 @@ func (m *Mesh) update(ctx context.Context, s *Summary) error {
 		return err
 	}
 	m.Say("published %s %s, %s, of which one percent is new", Artifact, NextVersion, api.Bytes(artifact.Length))
-	r, err := m.startInstall(ctx, updateID, artifact, api.Selector{Labels: meteredLabels}, api.Plan{})
+	r, err := m.startInstall(ctx, updateID, artifact, api.Selector{Labels: meteredLabels}, allAtOnce)
 	if err != nil {
 		return err
 	}
