@@ -48,7 +48,7 @@ func patchesMachines(r *reader) {
 	excludesADriver(you)
 
 	release("xz-utils=5.6.3-1 linux-image-generic=2")
-	p = r.open("patching.md").skipTo("patches scan").with(`"sat`, `"`+closedDay()).with("--soak 30m --watch", "--soak 1s --watch")
+	p = r.open("patching.md").skipTo("patches scan").with(`"sat`, `"`+closedDay())
 	canaries := rolloutIn(p.through("--watch", you))
 	require.Equal(r.t, []string{"5.6.3-1", "1"}, []string{version("xz-utils"), version("linux-image-generic")})
 	p.through("--success-threshold", you)
@@ -75,7 +75,7 @@ func actsAfterAHalt(you, kiosk *machine) {
 	kiosk.run("chmod +x /usr/bin/shop-selftest")
 	you.run(`redflag patches scan
 redflag patches approve 2027-01 --security --check command:shop-selftest --check-within 2s --yes
-redflag rollout create 2027-01 --to all --wave label:ring=canary --rollout-id r-01K9`)
+redflag rollout create 2027-01 --to all --rollout-id r-01K9`)
 	you.await("redflag patches sets", "^blocked: ")
 
 	p := you.open("bad-update.md")
