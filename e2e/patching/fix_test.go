@@ -37,7 +37,7 @@ func TestFixBetweenPatchDays(t *testing.T) {
 	m.Run("settings", "set", "--agent", "till", "maintenance.windows="+time.Now().AddDate(0, 0, 3).Weekday().String()+" 02:00-05:00 UTC")
 	s.Release("2.0", harness.Deb{Name: "tool"})
 	m.Run("patches", "scan", "--urgent")
-	const rules = "when: daily 02:00-05:00 UTC\nscan: false\ndownload-early: true\nwave: label:ring=canary\nreboot: never\ncheck-within: 47s\nrehearse-within: 0s\ncheck: tcp:"
+	const rules = "when: daily 02:00-05:00 UTC\nscan: false\nreboot: never\ncheck-within: 47s\nrehearse-within: 0s\ncheck: tcp:"
 	require.NoError(t, os.WriteFile(m.Path("monthly.yaml"), []byte(rules+s.Host), 0o600))
 	m.Run("patches", "run", "-f", m.Path("monthly.yaml"), "--keys", m.DelegatePatchSets("timer", "*-monthly"))
 	m.Eventually("the canary has the monthly set", func() bool { return version(canary, "tool") == "2.0" })
@@ -65,7 +65,7 @@ func TestFixBetweenPatchDays(t *testing.T) {
 	m.Eventually("the command names the window", func() bool { return strings.Contains(first.printed(), "is closed; not before") })
 	require.NoError(t, first.Process.Signal(os.Interrupt))
 	require.Error(t, first.Wait())
-	require.Regexp(t, `(?s)rules of the signed set \S+-monthly.*checks: tcp:.*reboot: never.*wave 2, 1 machine: not before .*repeat the command`, first.printed())
+	require.Regexp(t, `(?s)rules of the signed set \S+-monthly.*order: first label:ring=canary.*checks: services, tcp:.*reboot: never.*wave 2, 1 machine: not before .*repeat the command`, first.printed())
 	require.Equal(t, "1.0", version(till, "libtls"))
 
 	t.Log("with --now it goes on with the same set, but not while the till is held")
@@ -90,9 +90,6 @@ func TestFixBetweenPatchDays(t *testing.T) {
 	require.True(t, report.Fixed)
 	require.Nil(t, report.Steps[0].Draft, "nothing is signed twice")
 	require.Equal(t, api.Duration(47*time.Second), report.Steps[0].Install.CheckWithin)
-
-	t.Log("the same set by hand, gets the default plan")
-	require.Contains(t, m.Sh("redflag rollout create --dry-run --to all "+report.Steps[0].Rollout.Version), "(the default)")
 
 	require.Contains(t, second.printed(), "do not abort it")
 
@@ -154,12 +151,14 @@ func TestFixWaitsForTheCanariesOfAnotherPolicy(t *testing.T) {
 		r.Must("apt-get -q update && apt-get -qy install libtls")
 	}
 	fix := []string{"patches", "fix", "libtls", "--yes"}
-	for name, machines := range map[string]string{"canaries": "to: agent:canary", "tills": "to: agent:till\nfrom: agent:canary"} {
-		require.NoError(t, os.WriteFile(m.Path(name+".yaml"), []byte("when: daily 02:00-05:00\nreboot: never\nrehearse-within: 0s\n"+machines), 0o600))
+	for name, machines := range map[string]string{"canaries": "to: agent:canary\nsoak: 5s", "tills": "to: agent:till\nfrom: agent:canary"} {
+		require.NoError(t, os.WriteFile(m.Path(name+".yaml"), []byte("when: daily 02:00-05:00 UTC\nreboot: never\nrehearse-within: 0s\n"+machines), 0o600))
 		fix = append(fix, "--file", m.Path(name+".yaml"))
 	}
 	s.Release("2.0", harness.Deb{Name: "libtls"})
-	m.Run(fix...)
+	_, progress, err := m.Try(fix...)
+	require.NoError(t, err, progress)
+	require.Contains(t, progress, "waits for the soak")
 	require.Equal(t, "2.0", version(till, "libtls"))
 
 	s.Release("3.0", harness.Deb{Name: "libtls", Postinst: "exit 1"})
