@@ -90,7 +90,7 @@ func TestPatchDay(t *testing.T) {
 
 	steps := harness.ShBlocks(t, harness.Repository+"/docs/operations/patching.md")
 	require.Len(t, steps, 5)
-	rollOut := strings.Replace(steps[4], "--soak 30m", "--soak 1s", 1)
+	rollOut := steps[4]
 	m.Sh("redflag settings set mirror.origins=127.0.0.0/8\n" + strings.Join(steps[:3], "")) // the sources are not on the internet
 	preview := m.Sh(steps[3])
 	t.Log(preview)
