@@ -63,16 +63,25 @@ func putCanariesFirst(steps []*Step, stuck []*FixMachine) (_ []*Step, err error)
 // Proves reports whether the rollout of a step with canaries has succeeded, so that the steps after it may start.
 func Proves(r *api.Rollout) bool {
 	through := r.State == api.RolloutDone || r.OnlyOffline()
-	return through && r.Soaking == 0 && r.Failures() == 0 && r.Counts[api.StateSucceeded] > 0
+	failures := r.Failures()
+	if hasPassedCanaries(r) { // the rollout's own limit judges the soak of the others
+		failures -= r.Unwell
+	}
+	return through && !CanariesSoak(r) && failures == 0 && r.Counts[api.StateSucceeded] > 0
 }
 
-// AwaitSoaks returns a rollout once none of its machines is in its soak, or once it has stopped.
+// CanariesSoak reports whether the machines that have gone first in a rollout are still in their soak.
+func CanariesSoak(r *api.Rollout) bool { return r.Soaking > 0 && !hasPassedCanaries(r) }
+
+func hasPassedCanaries(r *api.Rollout) bool { return r.Waves > 1 && r.Wave == r.Waves }
+
+// AwaitSoaks returns a rollout once none of its canaries is in its soak, or once it has stopped.
 func (f *Fix) AwaitSoaks(ctx context.Context, id string) (api.Rollout, error) {
 	for told := false; ; {
 		o, err := get[api.Rollout](ctx, f.Client, "/v1/rollouts/"+id)
 		switch {
 		case api.CodeOf(err) == api.CodeUnavailable: // a soak outlasts the restart of a node
-		case err != nil, !o.GoesOn(), o.Soaking == 0:
+		case err != nil, !o.GoesOn(), !CanariesSoak(&o):
 			return o, err
 		case !told:
 			told = true

@@ -38,8 +38,8 @@ func (f *Fix) selectorOf(g *group, d *Finding, members []*FixMachine) api.Select
 	return named
 }
 
-// planFor returns a policy's plan for the members of a fix, without the waves of canaries that can prove nothing. If no
-// wave is left, the cluster chooses them.
+// planFor returns a policy's plan for the members of a fix, in which one machine replaces canaries that can prove nothing.
+// If the policy has no waves, the cluster chooses them.
 func (f *Fix) planFor(plan api.Plan, members []*FixMachine) api.Plan {
 	useless := func(w api.Wave) bool {
 		canaries := api.Selector{Labels: w.Labels}
@@ -48,8 +48,11 @@ func (f *Fix) planFor(plan api.Plan, members []*FixMachine) api.Plan {
 	}
 	hadCanaries := plan.HasLabelWaves()
 	plan.Waves = slices.DeleteFunc(slices.Clone(plan.Waves), useless)
-	if hadCanaries && !plan.HasLabelWaves() && plan.HasWaves() { // the next wave must not become the first
+	if hadCanaries && !plan.HasLabelWaves() { // the next wave must not become the first
 		plan.Waves = slices.Insert(plan.Waves, 0, api.Wave{Agents: 1})
+	}
+	if !plan.HasFailureLimit() { // also for a single machine, because only a halt blocks the version for the others
+		plan.MaxFailurePercent = plan.DefaultFailureLimit()
 	}
 	return f.hurried(plan)
 }

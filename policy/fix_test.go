@@ -203,12 +203,13 @@ func TestFixLeavesOutCanariesThatProveNothing(t *testing.T) {
 	}{
 		"the canary is affected":  {[]*FixMachine{a, fixMachine("c", FixMissing, "canary")}, []api.Wave{canaries, quarter}, []api.Wave{canaries, quarter}},
 		"the canary is offline":   {[]*FixMachine{a, fixMachine("c", FixUnknown, "canary")}, []api.Wave{canaries, quarter}, []api.Wave{one, quarter}},
-		"no canary is affected":   {[]*FixMachine{a, b}, []api.Wave{canaries}, nil},
+		"no canary is affected":   {[]*FixMachine{a, b}, []api.Wave{canaries}, []api.Wave{one}},
 		"the policy has no waves": {[]*FixMachine{a, b}, nil, nil},
 	} {
 		plan := f.planFor(api.Plan{Waves: c.policy}, c.members)
 		require.Equal(t, fmt.Sprint(c.want), fmt.Sprint(plan.Waves), name)
 		require.NoError(t, plan.Validate(), name)
+		require.True(t, plan.HasFailureLimit(), name)
 	}
 }
 
@@ -271,6 +272,8 @@ func TestCanaryProvesAFixAfterItsSoak(t *testing.T) {
 	require.True(t, Proves(r))
 	r.Unwell = 1
 	require.False(t, Proves(r))
+	r.Wave, r.Waves, r.Soaking, r.Counts[api.StateSucceeded] = 2, 2, 5, 1000
+	require.True(t, Proves(r), "its canaries have passed their soak, and one crash among the others has not halted it")
 }
 
 func TestRepeatedFixContinuesADoneRolloutOnlyForItsOfflineMachines(t *testing.T) {

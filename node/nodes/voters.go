@@ -59,13 +59,19 @@ func (m Machine) runs(v voter, all []voter) bool {
 	known := m.ID != "" && v.machine != ""
 	switch {
 	case slices.ContainsFunc(m.Addrs, v.hasAddr):
-		return true
+		// Any shop may use the node's private address for a machine of its own, whose polls then come from the internet.
+		return !known || m.ID == v.machine || v.isAt(m.From) || isNearby(m.From)
 	case known && m.ID != v.machine:
 		return false
 	case known && !slices.ContainsFunc(all, v.isCloneOf):
 		return true
 	}
 	return v.isAt(m.From) // the weakest sign, because all machines behind a NAT router have its address
+}
+
+func isNearby(from string) bool {
+	addr, _ := netip.ParseAddrPort(from)
+	return addr.Addr().IsPrivate() || addr.Addr().IsLoopback()
 }
 
 func (v voter) hasAddr(text string) bool {

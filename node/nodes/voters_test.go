@@ -21,6 +21,7 @@ func TestVotersBesideAMachine(t *testing.T) {
 		"a server":                          {servers, "b", "192.0.2.9", "", "n1 n3"},
 		"an ordinary machine":               {servers, "x", "10.0.0.9", "10.0.0.9", ""},
 		"a machine behind a node's router":  {servers, "x", "10.0.0.1", "192.168.0.9", ""},
+		"a till with a node's address":      {servers, "x", "192.0.2.9", "10.0.0.1", ""},
 		"an agent without an ID":            {servers, "", "10.0.0.1", "", "n2 n3"},
 		"a container with an ID of its own": {servers, "x", "172.17.0.1", "10.0.0.3", "n1 n2"},
 		"the host of a container":           {containers, "x", "172.17.0.1", "10.0.0.3", "n1 n2"},

@@ -292,11 +292,12 @@ func (x *fixFlags) take(ctx context.Context, cmd *cobra.Command, report *fixRepo
 	return nil
 }
 
-// await returns a rollout once it is done or has stopped. If other steps wait for it, its soaks must have ended too.
+// await returns a rollout once it is done or has stopped. If other steps wait for it, the soaks of its canaries must have
+// ended too.
 func (x *fixFlags) await(ctx context.Context, cmd *cobra.Command, id string, isAwaited bool) (api.Rollout, error) {
 	for {
 		r, err := rollouts.Await(cmd, x.Client, id)
-		if err != nil || !isAwaited || !r.GoesOn() || r.Soaking == 0 {
+		if err != nil || !isAwaited || !r.GoesOn() || !policy.CanariesSoak(&r) {
 			return r, err
 		}
 		if _, err := x.AwaitSoaks(ctx, id); err != nil {

@@ -13,7 +13,7 @@ import { Denied } from '../ui/Denied';
 import { plural } from '../ui/format';
 import { newRolloutID } from '../ui/ids';
 import { Page } from '../ui/Page';
-import { ChosenPlan } from '../ui/PlanFacts';
+import { ChosenPlan, lacksCanary, NoDefaultPlan } from '../ui/PlanFacts';
 import { PriceSummary, SitePrices, Warnings } from '../ui/Price';
 import { parseTerms, terms } from '../ui/Selectors';
 import { Settled } from '../ui/Settled';
@@ -52,6 +52,7 @@ export function NewRollout() {
   const price = useQuery(queries.price(parseTerms(chosen), req, planned, asked));
   // The question shows the plan and the warnings, so it waits for the node's answer. An error is an answer too.
   const previewed = asked && price.isFetched;
+  const isUnguarded = changesMachines(draft) && lacksCanary(price.data, plan);
   const cli = commandOf(req);
   const question = [kinds.find((k) => k.value === req.kind)?.label, req.artifact ?? plural(settledHit?.agents ?? 0, 'machine'), req.version].filter(Boolean).join(' ');
 
@@ -83,7 +84,7 @@ export function NewRollout() {
                 {(p) => (
                   <>
                     <Warnings price={p} />
-                    <ChosenPlan price={p} />
+                    {isUnguarded ? <NoDefaultPlan /> : <ChosenPlan price={p} />}
                     <Forecast price={p} />
                     {priced && <Title order={3} size="sm">Estimated download</Title>}
                     {priced && <SitePrices price={{ ...p, warnings: undefined }} />}
@@ -95,7 +96,7 @@ export function NewRollout() {
             <Group justify="flex-end">
               <Button variant="subtle" color="gray" onClick={() => window.history.back()}>Cancel</Button>
               <ConfirmButton
-                bounded variant="filled" disabled={!previewed} danger={draft.kind === 'reboot'} title={`${question}?`}
+                bounded variant="filled" disabled={!previewed || isUnguarded} danger={draft.kind === 'reboot'} title={`${question}?`}
                 action={`Start on ${plural(settledHit?.agents ?? 0, 'machine')}`} onConfirm={create} cli={cli}
                 body={(
                   <Stack gap="sm">

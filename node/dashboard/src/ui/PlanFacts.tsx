@@ -1,4 +1,4 @@
-import { Title } from '@mantine/core';
+import { Text, Title } from '@mantine/core';
 import type { Plan, Price, Wave } from '../api/types';
 import { Facts } from './Card';
 import { plural } from './format';
@@ -64,6 +64,16 @@ export function planFacts(p: Plan, waves: number): [string, string][] {
     ['Timing', timingText(p)],
   ];
   return rows.filter((row): row is [string, string] => Boolean(row[1]));
+}
+
+/** lacksCanary reports whether a change with this plan would reach several machines at once, because a node is too old for the default plan. */
+export function lacksCanary(price: Price | undefined, asked: Plan): boolean {
+  return price !== undefined && price.machines > 1 && !price.plan?.completed && !asked.waves?.length && !asked.region_order?.length;
+}
+
+/** NoDefaultPlan says what to do if lacksCanary holds. */
+export function NoDefaultPlan() {
+  return <Text size="sm" role="alert">There is no default plan until all nodes are upgraded, so all machines would change at once. Name the waves in the form New rollout.</Text>;
 }
 
 /** ChosenPlan shows the plan that the cluster will give a new rollout. */
