@@ -10,8 +10,9 @@ import (
 )
 
 // The rollout of a patch set does not halt if its canaries lack a package or are unhealthy, nor does that of a policy
-// wait for ever if they stay offline. Instead, a machine of a later wave goes first as a substitute canary: a stand-in. Stand-ins run one at a
-// time, in their own maintenance windows. A canary that has failed or gone silent during its change gets no stand-in.
+// wait for ever if they stay offline. Instead, a machine of a later wave goes first as a substitute canary: a stand-in.
+// Stand-ins run one at a time, in their own maintenance windows. A canary that has failed or gone silent during its change
+// gets no stand-in.
 
 const (
 	// canaryPatience is how long a wave waits for canaries that are all offline.
@@ -98,6 +99,9 @@ func (t *tx) seekFirstProof(a *activeRollout, p *progressRow) bool {
 		return false
 	}
 	lacking := t.standInCandidates(a, t.machine.index.patchSetOf(&a.row).unprovedVersions(nil), true)
+	if len(lacking) == 0 && len(p.Proved) == 0 {
+		lacking = t.machine.index.candidatesDespiteScans(a)
+	}
 	if t.addStandIn(a, p, lacking) {
 		return true
 	}

@@ -75,6 +75,19 @@ func (t *tx) standInCandidates(a *activeRollout, wanted map[api.PackageVersion]b
 	return all
 }
 
+// candidatesDespiteScans returns the online machines of later waves, for a patch set that no scan shows to be missing. A
+// person's rollout tries a few of them before it believes that, because the scans may be older than the set's updates.
+// A policy has scanned just before.
+func (x *index) candidatesDespiteScans(a *activeRollout) (all []standInCandidate) {
+	if x.isOfPolicy(a) || a.standInsOfWave().GetCardinality() >= maxStandIns {
+		return nil
+	}
+	for _, ordinal := range roaring.And(roaring.AndNot(a.waiting, a.offline), x.all).ToArray() {
+		all = append(all, standInCandidate{ordinal: ordinal, hindered: x.isInBrokenGroup(a, ordinal)})
+	}
+	return all
+}
+
 // updateCounter returns a function that counts how many of a machine's missing updates satisfy match. Most updates are
 // kept in memory, in rows that all machines share. The function reads the store only if a machine has other updates
 // too.
@@ -142,8 +155,8 @@ func (x *index) isInBrokenGroup(a *activeRollout, ordinal uint32) bool {
 	if _, down := x.down.rows[a.row.Artifact][ordinal]; down {
 		return true
 	}
-	for group := range x.concurrencyLimitsOf(&a.row, ordinal, &Site{}) {
-		if len(x.down.inGroup(a.row.Artifact, group)) > 0 {
+	for group, limit := range x.concurrencyLimitsOf(&a.row, ordinal, &Site{}) {
+		if broken := len(x.down.inGroup(a.row.Artifact, group)); broken >= limit || (broken > 0 && !a.row.hasShortTurns(group)) {
 			return true
 		}
 	}
