@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -33,6 +34,8 @@ type Fleet struct {
 	Machines  []*Machine
 	// PackageNames are those of a new machine and of the source.
 	PackageNames []string
+	// BootTime is how long a reboot takes.
+	BootTime time.Duration
 
 	aboard *Node   // nil without a ship
 	voters []*Node // that FailOver has added
@@ -48,7 +51,7 @@ func RunFleet(t *testing.T, f func(*Fleet)) {
 	t.Helper()
 	t.Setenv("XDG_CACHE_HOME", t.TempDir()) // for approvals
 	RunCluster(t, node.NetworkWAN, func(c *Cluster) {
-		fleet := &Fleet{Cluster: c, Node: c.AddNode(false), PackageNames: PackageNames, origins: map[Package]*Release{}}
+		fleet := &Fleet{Cluster: c, Node: c.AddNode(false), PackageNames: PackageNames, BootTime: time.Minute, origins: map[Package]*Release{}}
 		defer func() {
 			for _, m := range fleet.Machines {
 				m.shutDown()

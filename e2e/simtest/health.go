@@ -49,6 +49,15 @@ func (r *Record) noteCheck(artifact string) {
 	}
 }
 
+// noteServicesCheck records the first look at the services after a patch set and its reboot. That is the health check of a
+// set that names no other.
+func (r *Record) noteServicesCheck() {
+	c := r.last(api.PatchesArtifact, kept)
+	if c != nil && !c.Ended.IsZero() && c.Checked.IsZero() && (!c.Reboots || r.Starts[len(r.Starts)-1].After(c.Ended)) {
+		r.noteCheck(api.PatchesArtifact)
+	}
+}
+
 // check is the health check of an artifact.
 func (b *boot) check(artifact string) (problem error) {
 	err := b.note(func(r *Record) {
@@ -69,11 +78,16 @@ func (b *boot) systemctl(c process.Command) error {
 		fmt.Fprintln(c.Out, "1")
 		return nil
 	}
+	if slices.Contains(c.Argv, "*.service") {
+		if err := b.note((*Record).noteServicesCheck); err != nil {
+			return err
+		}
+	}
 	r := b.Record()
 	for name, version := range r.Packages {
 		state := "active"
 		crashed := func(c *Change) bool { return c.Fault == Crashes && c.Culprit == Package{name, version} }
-		if r.last(api.PatchesArtifact, crashed) != nil {
+		if r.last(api.PatchesArtifact, crashed) != nil || r.Crashed == name {
 			state = "failed"
 		}
 		switch {

@@ -49,7 +49,8 @@ type boot struct {
 
 // NewMachine adds a machine that is not set up yet.
 func (f *Fleet) NewMachine(name, site string) *Machine {
-	ip := fmt.Sprint("127.72.1.", len(f.Machines)+1)
+	const perNetwork = 250
+	ip := fmt.Sprintf("127.%d.1.%d", 72+len(f.Machines)/perNetwork, 1+len(f.Machines)%perNetwork)
 	m := &Machine{Name: name, Site: site, Host: f.Net.Host(ip), fleet: f, ip: ip, power: make(chan struct{}, 1)}
 	m.record = Record{Name: name, Received: map[time.Time]int64{}}
 	home := f.nodeOf(site).Config
@@ -74,6 +75,13 @@ func (f *Fleet) Machine(name string) *Machine {
 // SetUp gives the machine a new system, and enrols it with its site and further labels. If it had an agent, an
 // operator revokes that first.
 func (m *Machine) SetUp(labels map[string]string) {
+	m.fleet.T.Helper()
+	m.BeginSetUp(labels)
+	time.Sleep(5 * time.Second)
+}
+
+// BeginSetUp is SetUp without the wait for the enrolment.
+func (m *Machine) BeginSetUp(labels map[string]string) {
 	f := m.fleet
 	f.T.Helper()
 	if m.Config.Token != "" {
@@ -94,7 +102,6 @@ func (m *Machine) SetUp(labels map[string]string) {
 	})
 	m.Cut(false)
 	m.On()
-	time.Sleep(5 * time.Second)
 }
 
 // On switches the machine on, if it is off.
@@ -122,6 +129,7 @@ func (m *Machine) start() {
 	m.note(func(r *Record) {
 		r.Starts = append(r.Starts, time.Now())
 		r.Off.Set(false)
+		r.Crashed = ""
 		m.Host.Cut(r.Cut.Has(time.Now()))
 	})
 	b.stop, m.boot = background(m.fleet.T, running.Run), b
@@ -136,9 +144,6 @@ func (m *Machine) Off() {
 	}
 }
 
-// BootTime is how long a reboot takes.
-const BootTime = time.Minute
-
 // reboot restarts the machine, unless its power is cut first.
 func (b *boot) reboot() {
 	b.power <- struct{}{}
@@ -148,7 +153,7 @@ func (b *boot) reboot() {
 	}
 	b.Machine.note(func(r *Record) { r.Reboots = append(r.Reboots, time.Now()) })
 	b.cutPower()
-	time.Sleep(BootTime)
+	time.Sleep(b.fleet.BootTime)
 	b.start()
 }
 
@@ -238,6 +243,11 @@ func (m *Machine) WriteFile(path, text string) {
 	path = filepath.Join(m.root, path)
 	require.NoError(m.fleet.T, os.MkdirAll(filepath.Dir(path), 0o700))
 	require.NoError(m.fleet.T, os.WriteFile(path, []byte(text), 0o600))
+}
+
+// Crash stops the service of a package until the next boot, for a reason that no update has caused.
+func (m *Machine) Crash(name string) {
+	m.note(func(r *Record) { r.Crashed = name })
 }
 
 // Pin keeps a package at its version.

@@ -25,6 +25,8 @@ type Record struct {
 	// Running has the version of each bundle, and Packages that of each package. Pinned packages stay as they are.
 	Running, Packages map[string]string
 	Pinned            []string
+	// Crashed is the package whose service Machine.Crash has stopped.
+	Crashed string
 	// OS is the machine's release, and Source that of its package source.
 	OS, Source OS
 	// Edited is when a person last changed its packages.

@@ -93,10 +93,10 @@ func (j *judge) sentSinceHalt(later, stopped *order, abort stop, p simtest.Packa
 	return between([]time.Time{later.at}, halt.earliest, abort.From) && !j.suspects(stopped, *halt, p)
 }
 
-// checkStandIn requires that a version of a policy is on one machine at a time until a healthy one has proved it.
+// checkStandIn requires that a version of a package is on one machine at a time until a healthy one has proved it.
 func (j *judge) checkStandIn(c *change) {
 	o := c.order
-	if o.policy == "" || j.firstWave(o) != 1 || between(o.resumes, o.at, c.Began) {
+	if c.Rollback || j.firstWave(o) != 1 || between(o.resumes, o.at, c.Began) {
 		return
 	}
 	if len(o.waves[0].Labels) > 0 && j.canary(o, c.on) {

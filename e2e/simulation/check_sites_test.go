@@ -49,6 +49,44 @@ func (j *judge) checkTurn(c *change) {
 	}
 }
 
+// needsShortTurn reports whether a change counts towards the half of its site.
+func (j *judge) needsShortTurn(c *change) bool {
+	return c.order != nil && c.order.half && !c.Resumed && (!c.Rollback || !j.mayBeBroken(c.on, c.Release.Artifact, c.Began))
+}
+
+// mayBeBroken reports whether RedFlag may know at a time that a change of an artifact has broken a machine.
+func (j *judge) mayBeBroken(m *machine, artifact string, at time.Time) bool {
+	return slices.ContainsFunc(m.before(artifact, at), func(c *change) bool { return c.Unhealthy || !j.brokeAt(c, false).IsZero() })
+}
+
+// downtime returns when a change kept its machine from working: during the install and a reboot that followed at once,
+// until the first health check had passed.
+func (c *change) downtime() simtest.Spans {
+	end := c.Ended
+	if rebooted := between(c.on.Reboots, c.Ended, c.Ended.Add(time.Minute)); rebooted && !c.Worked.IsZero() && c.Worked.Sub(c.Ended) < 2*noticing {
+		end = c.Worked
+	}
+	return simtest.Spans{{From: c.Began, To: end}}
+}
+
+func (j *judge) checkHalf(c *change) {
+	if !j.needsShortTurn(c) {
+		return
+	}
+	size, changing := 1, 1
+	for _, m := range j.neighbours(c.on) {
+		if m.Set[0].Before(c.Began) {
+			size++
+		}
+		if slices.ContainsFunc(m.changes, func(other *change) bool { return other.downtime().Has(c.Began) && j.needsShortTurn(other) }) {
+			changing++
+		}
+	}
+	if changing > max(1, size/2) {
+		j.began(ruleHalf, c, "so that %d of the %d machines of its site were changing", changing, size)
+	}
+}
+
 // brokeAt returns when a change broke its machine, or zero. With certain it counts only what RedFlag must have noticed.
 func (j *judge) brokeAt(c *change, certain bool) time.Time {
 	switch broke := c.Ended.Add(simtest.BreaksAfter); {
@@ -107,6 +145,9 @@ func (j *judge) checkRollbacksCome(m *machine) {
 		if o.undoes == nil || o.perSite > 0 || len(o.waves)+len(o.stops) > 0 || artifact == api.PatchesArtifact {
 			continue
 		}
+		if o.half && slices.ContainsFunc(j.neighbours(m), j.mayKeepItsTurn) {
+			continue
+		}
 		free := time.Duration(0)
 		for at := o.at; at.Before(time.Now()); at = at.Add(step) {
 			all := m.before(artifact, at)
@@ -127,6 +168,11 @@ func (j *judge) checkRollbacksCome(m *machine) {
 			}
 		}
 	}
+}
+
+// mayKeepItsTurn reports whether any change has broken a machine, or may have left it lost.
+func (j *judge) mayKeepItsTurn(m *machine) bool {
+	return slices.ContainsFunc(m.changes, func(c *change) bool { return !j.brokeAt(c, false).IsZero() || j.wasSilent(c) })
 }
 
 // download is the number of bytes in a minute from which they count as a download, and not as polls.

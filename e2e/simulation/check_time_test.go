@@ -47,10 +47,7 @@ func (j *judge) checkWindows(c *change) {
 
 // mayGoBackAtOnce reports whether a change is a rollback with --now, or on a machine that RedFlag may know to be broken.
 func (j *judge) mayGoBackAtOnce(c *change) bool {
-	broken := slices.ContainsFunc(c.on.before(c.Release.Artifact, c.Began), func(earlier *change) bool {
-		return earlier.Unhealthy || !j.brokeAt(earlier, false).IsZero()
-	})
-	return c.Rollback && len(c.order.windows) == 0 && (c.order.now || broken)
+	return c.Rollback && len(c.order.windows) == 0 && (c.order.now || j.mayBeBroken(c.on, c.Release.Artifact, c.Began))
 }
 
 // freezes returns the periods in a value of the setting.

@@ -93,9 +93,6 @@ func (j *judge) checkWave(c *change) {
 	if size == 0 || c.Rollback || between(o.resumes, o.at, c.Began) {
 		return
 	}
-	if o.policy != "" && size == 1 { // see checkStandIn
-		return
-	}
 	if j.repairs(c) {
 		return
 	}
@@ -113,9 +110,24 @@ func (j *judge) checkWave(c *change) {
 			}
 		}
 	}
-	if named := len(o.waves[0].Labels) > 0; (named && !j.canary(o, c.on)) || (!named && len(begun) > size) {
+	switch named := len(o.waves[0].Labels) > 0; {
+	case named && j.canary(o, c.on):
+	case named && !j.mayReplaceCanaries(o, c.Began):
+		j.began(ruleWaves, c, "before a canary of %s had proved it", o.id)
+	case o.release.Artifact == api.PatchesArtifact && size == 1: // see checkStandIn
+	case len(begun) > size:
 		j.began(ruleWaves, c, "before a machine of the first wave of %s had proved it", o.id)
 	}
+}
+
+// mayReplaceCanaries reports whether another machine may go first at a time. That needs a default plan or a patch set, and
+// each canary must have been offline, have finished, or be held up by a neighbour.
+func (j *judge) mayReplaceCanaries(o *order, at time.Time) bool {
+	isAvailable := func(m *machine) bool {
+		finished := slices.ContainsFunc(j.commandsOf(o, m), func(c api.Command) bool { return c.State.Terminal() && !c.EndedAt.After(at) })
+		return j.canary(o, m) && !finished && j.online(m, o.at.Add(-j.pollGap(m, at)), at) && !slices.ContainsFunc(j.neighbours(m), j.mayKeepItsTurn)
+	}
+	return (o.defaultWaves || o.release.Artifact == api.PatchesArtifact) && !slices.ContainsFunc(j.members(o), isAvailable)
 }
 
 // repairs reports whether a change in turns goes to a machine that another version has left broken. Such a machine may
@@ -124,7 +136,7 @@ func (j *judge) repairs(c *change) bool {
 	for _, last := range slices.Backward(c.on.before(c.Release.Artifact, c.Began)) {
 		if last.order != c.order {
 			broken := last.Unhealthy || j.wasSilent(last) || !j.brokeAt(last, false).IsZero()
-			return broken && c.takesTurns()
+			return broken && (c.takesTurns() || c.order.half)
 		}
 	}
 	return false
@@ -153,7 +165,7 @@ const noticing = 5 * time.Minute
 // checkLateFailures requires that no machine begins after two late ones have failed within the first week of follow-ups.
 func (j *judge) checkLateFailures(c *change) {
 	o := c.order
-	if o.failures == 0 || c.Rollback || len(o.retries) > 0 || between(o.resumes, o.at, c.Began) {
+	if c.Rollback || len(o.retries) > 0 || between(o.resumes, o.at, c.Began) {
 		return
 	}
 	week := c.Began

@@ -69,12 +69,12 @@ func (d *drawing) stop(id string) {
 func (d *drawing) correct() {
 	artifact := d.artifact()
 	fault := pick(d, simtest.Fails, simtest.Fails, simtest.Breaks, simtest.Kills)
-	d.create(d.next(artifact, string(fault)), "--to all --per-site 1", pick(d, "--soak 30m", "--soak 30m --wave 1"))
+	d.create(d.next(artifact, string(fault)), "--to all", d.varyPlan("--per-site 1", pick(d, "--soak 30m --wave 100%", "--soak 30m --wave 1")))
 	d.pass(pick(d, "1h", "3h"))
 	if d.chance(40) {
 		d.stop(lastRollout)
 	}
-	d.create(d.next(artifact), "--to all --per-site 1", pick(d, "--wave 1", "--wave 1 --soak 30m", "--wave label:ring=canary", "--wave 2"))
+	d.create(d.next(artifact), "--to all", d.varyPlan("--per-site 1", pick(d, "--wave 1", "--wave 1 --soak 30m", "--wave label:ring=canary", "--wave 2")))
 	if d.chance(50) {
 		d.add("settle")
 	} else {
@@ -103,7 +103,7 @@ func (d *drawing) voyage() {
 	const m = "ship-1"
 	if d.chance(80) {
 		d.add("hold 2h", m)
-		d.create(d.next(d.artifact()), "--to all", pick(d, "--fetch-ahead", "--fetch-ahead", "--fetch-ahead --wave 50%"))
+		d.create(d.next(d.artifact()), "--to all", pick(d, "--wave 100% --fetch-ahead", "--wave 100% --fetch-ahead", "--fetch-ahead --wave 50%"))
 		d.pass("1h")
 	}
 	if d.chance(70) {

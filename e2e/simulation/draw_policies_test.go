@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"redflag/e2e/simtest"
@@ -83,16 +84,16 @@ func (d *drawing) perhapsExclude() {
 }
 
 func (d *drawing) policy(name string, keys ...string) {
-	keys = append(keys, pick(d, "wave=label:ring=canary", "wave=label:ring=canary", "wave=1"), pick(d, "soak=30m", "soak=2h"))
+	plan := []string{pick(d, "wave=label:ring=canary", "wave=label:ring=canary", "wave=1"), pick(d, "soak=30m", "soak=2h")}
 	for _, key := range []string{"per-site=1", "reboot=always", "fetch-ahead=true", "no-retry=true"} {
 		if d.chance(35) {
-			keys = append(keys, key)
+			plan = append(plan, key)
 		}
 	}
 	if d.sometimes("windows", 50) {
-		keys = append(keys, `"window=daily 04:00-11:00"`, fmt.Sprint("download-early=", name == "daily"))
+		plan = append(plan, `"window=daily 04:00-11:00"`, fmt.Sprint("download-early=", name == "daily"))
 	}
-	d.add(append([]string{"policy", name}, keys...)...)
+	d.add(slices.Concat([]string{"policy", name}, keys, d.varyPolicy(plan))...)
 }
 
 func (d *drawing) packageName() string { return pick(d, simtest.PackageNames...) }
@@ -124,5 +125,5 @@ func (d *drawing) approve() {
 	if d.chance(30) {
 		d.stop(lastRollout)
 	}
-	d.create(set, "--to all", pick(d, "--wave label:ring=canary --soak 30m", "--wave 1 --per-site 1", "--max-failure-ratio 10"))
+	d.create(set, "--to all", d.varyPlan(pick(d, "--wave label:ring=canary --soak 30m", "--wave 1 --per-site 1", "--max-failure-ratio 10")))
 }

@@ -16,6 +16,7 @@ type drawing struct {
 	*rand.Rand
 	reboots        *rand.Rand // has numbers of its own, so that it changes nothing else about a seed
 	excluder       *rand.Rand // likewise
+	planner        *rand.Rand // likewise
 	excluded       int        // how many exclusions it has drawn
 	steps          []string
 	now            time.Time // roughly
@@ -92,6 +93,7 @@ func draw(seed uint64) []string {
 	d := &drawing{Rand: rand.New(rand.NewPCG(seed, 0)), now: simtest.Start, versions: 1, plain: seed < plainSeeds, features: map[string]bool{"": true}}
 	d.reboots = rand.New(rand.NewPCG(seed, 1))
 	d.excluder = rand.New(rand.NewPCG(seed, 2))
+	d.planner = rand.New(rand.NewPCG(seed, 3))
 	for _, f := range happenings {
 		d.features[f.name] = f.name == "" || d.chance(40)
 	}
@@ -168,7 +170,9 @@ func (d *drawing) sometimes(feature string, percent int) bool {
 	return d.chance(percent) && d.features[feature]
 }
 
-func (d *drawing) add(words ...string) { d.steps = append(d.steps, strings.Join(words, " ")) }
+func (d *drawing) add(words ...string) {
+	d.steps = append(d.steps, strings.TrimSpace(strings.Join(words, " ")))
+}
 
 func (d *drawing) machine() string { return pick(d, d.machines...) }
 
@@ -204,7 +208,7 @@ func (d *drawing) begin() {
 		d.add("redflag settings set --label site=shop site.monthly_limit=5MB")
 	}
 	d.add("publish app 1")
-	d.add("redflag rollout create app@1 --to all --rollout-id v1")
+	d.add("redflag rollout create app@1 --to all --rollout-id v1", d.varyPlan())
 	d.pass(pick(d, "1h", "1h", "9h"))
 }
 
@@ -257,12 +261,13 @@ func (d *drawing) rollOut(what, id string) {
 	if d.sometimes("labels", 60) {
 		step[len(step)-1] = "--to label:ring=canary,beta"
 	}
+	var flags []string
 	for _, f := range planFlags {
 		if d.sometimes(f.feature, f.percent) {
-			step = append(step, pick(d, f.choices...))
+			flags = append(flags, pick(d, f.choices...))
 		}
 	}
-	d.add(step...)
+	d.add(append(step, d.varyPlan(flags...))...)
 	if d.rollouts = append(d.rollouts, id); d.chance(85) {
 		d.wait()
 	}
@@ -283,6 +288,12 @@ func (d *drawing) rollBack() {
 	flags := []string{"--rollout-id", d.id("back")}
 	if d.sometimes("windows", 25) {
 		flags = append(flags, pick(d, windowFlags...))
+	}
+	if len(flags) == 2 && d.varies(30) {
+		flags = append(flags, "--now")
+	}
+	if d.varies(30) {
+		flags = append(flags, "--to label:site=shop")
 	}
 	d.steer("rollback", flags...)
 }

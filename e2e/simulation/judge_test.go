@@ -114,7 +114,7 @@ func (j *judge) check() []breach {
 var checksOfAChange = []func(*judge, *change){
 	(*judge).checkWindows, (*judge).checkFreezes, (*judge).checkHolds, (*judge).checkGates, (*judge).checkStart, (*judge).checkOnce,
 	(*judge).checkStop, (*judge).checkWave, (*judge).checkLateFailures, (*judge).checkSelector, (*judge).checkLateSoak,
-	(*judge).checkTurn, (*judge).checkBrokenNeighbour, (*judge).checkForecast, (*judge).checkReturn, (*judge).checkSelected,
+	(*judge).checkTurn, (*judge).checkHalf, (*judge).checkBrokenNeighbour, (*judge).checkForecast, (*judge).checkReturn, (*judge).checkSelected,
 	(*judge).checkBlocks, (*judge).checkStandIn, (*judge).checkCatchUp, (*judge).checkRelease, (*judge).checkExclusions,
 }
 

@@ -49,6 +49,8 @@ type order struct {
 	windows                []api.Window
 	soak, expires, pushes  time.Duration // pushes is --override-holds-after
 	perSite, failures      int           // failures is the limit in percent
+	defaultWaves, half     bool          // half: the turns are for half of a site
+	noTurns                bool          // --per-site 0
 	inherits, urgent, lock bool          // inherits: a rollback has the turns of its install; lock: --gate lock
 
 	stops   []stop
@@ -97,12 +99,15 @@ func (op *operator) typed(cmd *cobra.Command) {
 		}
 		o := op.newOrder(cmd)
 		o.release, o.to = op.fleet.Release(artifact, version), must(api.ParseSelector(must(cmd.Flags().GetStringArray("to"))...))
+		if o.defaultWaves = len(o.waves) == 0; o.defaultWaves {
+			o.waves = []api.Wave{op.defaultFirstWave(o)}
+		}
 		require.NotNil(op.fleet.T, o.release, "the checks know only rollouts of ARTIFACT@VERSION, and of patch sets")
 	case "rollout rollback":
 		o, undone := op.newOrder(cmd), op.orderOf(args[0])
 		o.undoes, o.release, o.to = undone, undone.release, undone.to
 		if o.inherits = !cmd.Flags().Changed("per-site"); o.inherits {
-			o.perSite = undone.perSite
+			o.perSite, o.half = undone.perSite, undone.perSite == 0 && !undone.noTurns
 		}
 		o.now = must(cmd.Flags().GetBool("now"))
 		within := api.Selector{All: true}
@@ -172,6 +177,23 @@ func (op *operator) newID(cmd *cobra.Command) string {
 	return must(cmd.Flags().GetString("rollout-id"))
 }
 
+// The operator knows the default plan from the manual.
+const (
+	defaultSoak     = 5 * time.Minute
+	defaultFailures = 10 // percent
+)
+
+// defaultFirstWave returns the canaries of an order that names no waves, or else one machine.
+func (op *operator) defaultFirstWave(o *order) api.Wave {
+	canaries := api.Selector{Labels: map[string]string{"ring": "canary"}}
+	for _, m := range op.fleet.Machines {
+		if op.matches(o.to, m.Name, o.at) && op.matches(canaries, m.Name, o.at) {
+			return api.Wave{Labels: canaries.Labels}
+		}
+	}
+	return api.Wave{Agents: 1}
+}
+
 func (op *operator) newOrder(cmd *cobra.Command) *order {
 	f := cmd.Flags()
 	o := &order{
@@ -182,10 +204,16 @@ func (op *operator) newOrder(cmd *cobra.Command) *order {
 		urgent: must(f.GetBool("urgent")), lock: slices.Contains(must(f.GetStringSlice("gate")), "lock"),
 	}
 	if waves := must(f.GetStringSlice("wave")); len(waves) > 0 {
-		if o.waves = must(api.ParseWaves(strings.Join(waves, ","))); !f.Changed("max-failure-ratio") {
-			o.failures = max(10, 100-must(f.GetInt("success-threshold")))
-		}
+		o.waves = must(api.ParseWaves(strings.Join(waves, ",")))
 	}
+	if !f.Changed("max-failure-ratio") {
+		o.failures = max(defaultFailures, 100-cmp.Or(must(f.GetInt("success-threshold")), 100))
+	}
+	if !f.Changed("soak") {
+		o.soak = defaultSoak
+	}
+	o.noTurns = f.Changed("per-site") && o.perSite == 0
+	o.half = !f.Changed("per-site") && !f.Changed("fetch-ahead")
 	if f.Changed("expires") {
 		o.expires = must(f.GetDuration("expires"))
 	}
@@ -201,14 +229,19 @@ func (op *operator) adopt(r *api.Rollout) {
 	}
 	o := &order{
 		id: r.ID, at: r.CreatedAt, release: op.fleet.PatchSet(r.Version), to: r.Selector, retries: map[string]time.Time{},
-		waves: r.Plan.Waves, failures: r.Plan.MaxFailurePercent,
+		waves: r.Plan.Waves, defaultWaves: r.Plan.DefaultWaves, failures: 100,
+	}
+	if r.Plan.HasFailureLimit() {
+		o.failures = r.Plan.MaxFailurePercent
 	}
 	for name, file := range op.policies {
 		if strings.HasSuffix(r.ID, "-"+name) {
 			o.policy = name
 			o.windows = must(api.ParseWindows(file.keys["window"]))
-			o.soak = must(api.ParseDuration(cmp.Or(file.keys["soak"], "0s")))
+			o.soak = must(api.ParseDuration(cmp.Or(file.keys["soak"], defaultSoak.String())))
 			o.perSite = must(strconv.Atoi(cmp.Or(file.keys["per-site"], "0")))
+			o.noTurns = file.keys["per-site"] == "0"
+			o.half = file.keys["per-site"] == "" && file.keys["fetch-ahead"] == ""
 		}
 	}
 	op.orders = append(op.orders, o)
@@ -288,7 +321,7 @@ func (op *operator) watch() {
 	for _, r := range slices.Backward(op.rollouts) {
 		op.adopt(&r)
 	}
-	if slices.ContainsFunc(op.rollouts, func(r api.Rollout) bool { return !r.State.Ended() }) {
+	if slices.ContainsFunc(op.rollouts, func(r api.Rollout) bool { return !r.IsOver() }) {
 		op.lookAhead()
 	}
 	op.noteHalts()
@@ -297,7 +330,7 @@ func (op *operator) watch() {
 		if r.ID != o.id {
 			continue
 		}
-		if r.State.Ended() && o.ended.IsZero() {
+		if r.IsOver() && o.ended.IsZero() {
 			o.ended = time.Now()
 		}
 		if r.State == api.RolloutPaused || r.State == api.RolloutHalted {

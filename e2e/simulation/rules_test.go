@@ -37,6 +37,7 @@ const (
 	ruleHold     rule = "holds"
 	ruleGate     rule = "gates"
 	ruleTurn     rule = "turns"
+	ruleHalf     rule = "half of a site"
 	ruleOnce     rule = "once"
 	ruleDataCap  rule = "allowances"
 	ruleTotals   rule = "totals"
@@ -60,7 +61,7 @@ var rules = map[rule]string{
 	ruleStart:     "After its start, an agent tries for two minutes to reach a node before it begins a change alone.",
 
 	ruleBlocked: "No set brings a suspect version of a stopped set to a machine that has heard of the stop, unless a person has passed or released it.",
-	ruleProof:   "A policy's version goes to one machine at a time until a healthy one has proved it.",
+	ruleProof:   "A version of a package goes to one machine at a time until a healthy one has proved it.",
 	ruleNothing: "A machine with nothing to install does not restart, and a policy repeats a running set only to be faster.",
 	ruleCatchUp: "A late machine restarts once for each policy.",
 	ruleRelease: "No machine gets a package of another release.",
@@ -79,6 +80,7 @@ var rules = map[rule]string{
 	ruleHold:     "No change begins during a hold.",
 	ruleGate:     "No change begins while one of its gates is closed.",
 	ruleTurn:     "No more machines of a site change at a time than it has turns.",
+	ruleHalf:     "By default at most half of a site changes at a time, but at least one machine. A broken one rolls back without a turn.",
 	ruleOnce:     "No command runs twice, and none that nobody has ordered.",
 	ruleDataCap:  "No site downloads more than its allowance, but for rollbacks and urgent installs.",
 	ruleTotals:   "The totals of a rollout add up, and agree with its machines.",
