@@ -247,7 +247,7 @@ func (m *Machine) WriteFile(path, text string) {
 
 // Crash stops the service of a package until the next boot, for a reason that no update has caused.
 func (m *Machine) Crash(name string) {
-	m.note(func(r *Record) { r.Crashed = name })
+	m.note(func(r *Record) { r.Crashed, r.Crashes = name, append(slices.Clip(r.Crashes), time.Now()) })
 }
 
 // Pin keeps a package at its version.

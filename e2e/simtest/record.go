@@ -25,8 +25,9 @@ type Record struct {
 	// Running has the version of each bundle, and Packages that of each package. Pinned packages stay as they are.
 	Running, Packages map[string]string
 	Pinned            []string
-	// Crashed is the package whose service Machine.Crash has stopped.
+	// Crashed is the package whose service Machine.Crash has stopped, and Crashes has the times of such crashes.
 	Crashed string
+	Crashes []time.Time
 	// OS is the machine's release, and Source that of its package source.
 	OS, Source OS
 	// Edited is when a person last changed its packages.

@@ -56,7 +56,9 @@ func (j *judge) needsShortTurn(c *change) bool {
 
 // mayBeBroken reports whether RedFlag may know at a time that a change of an artifact has broken a machine.
 func (j *judge) mayBeBroken(m *machine, artifact string, at time.Time) bool {
-	return slices.ContainsFunc(m.before(artifact, at), func(c *change) bool { return c.Unhealthy || !j.brokeAt(c, false).IsZero() })
+	return slices.ContainsFunc(m.before(artifact, at), func(c *change) bool {
+		return c.Unhealthy || !j.brokeAt(c, false).IsZero() || between(m.Crashes, c.Began, at)
+	})
 }
 
 // downtime returns when a change kept its machine from working: during the install and a reboot that followed at once,

@@ -33,7 +33,7 @@ func TestMachineThatIsAlwaysOffInItsWindow(t *testing.T) {
 		s.playAll("redflag settings set poll.idle=10m events.silent_after=200h", "machines shop-1 kiosk-1")
 		f.Set("", api.SettingWindows, "daily 02:00-05:00")
 		awaitHour(9)
-		s.playAll("publish patches 2 openssl=2", "redflag rollout create 2 --to all --rollout-id set")
+		s.playAll("publish patches 2 openssl=2", "redflag rollout create 2 --to all --rollout-id set --wave 100%")
 		for night := 1; night <= 3; night++ {
 			awaitHour(18)
 			require.Equal(t, api.ConditionScheduled, s.conditionOf("shop-1").Code, "before night %d", night)

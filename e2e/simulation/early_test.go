@@ -42,7 +42,7 @@ func TestEarlyDownloadInstallsOnlyWithANodeInItsWindow(t *testing.T) {
 		r := get[api.Rollout](&s.operator, "/v1/rollouts/"+earlySet)
 		require.Equal(t, []int{3, 1, 0, 0}, []int{r.Ready, r.Offline, r.Lost, r.Failures()})
 		require.Equal(t, api.ConditionScheduled, s.conditionOf("shop-1").Code)
-		require.Regexp(t, "ready to change: 3 of 4.*\n.*maintenance window.*not before Mon 2035-01-01 05:00", must(s.play("redflag rollout show LAST")))
+		require.Regexp(t, "(?s)ready to change: 3 of 4.*maintenance window.*not before Mon 2035-01-01 05:00", must(s.play("redflag rollout show LAST")))
 
 		s.playAll("at 06:30")
 		s.requireVersions("2", "1", "shop-1", "ferry-1")

@@ -88,6 +88,7 @@ func (j *judge) check() []breach {
 		for _, c := range m.changes {
 			switch {
 			case c.Resumed:
+			case c.order == nil && c.Rollback && j.mayBeBroken(m, c.Release.Artifact, c.Began): // it repairs itself
 			case c.order == nil:
 				j.began(ruleOnce, c, "which nobody has ordered")
 			default:

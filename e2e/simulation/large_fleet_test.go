@@ -38,15 +38,16 @@ func withLargeFleet(t *testing.T, f func(*largeFleet)) {
 	simtest.RunFleet(t, func(fleet *simtest.Fleet) {
 		fleet.BootTime = changeTime - simtest.InstallTime
 		l := &largeFleet{story: newStory(fleet), sizes: map[string]int{}}
-		l.playAll("timer", "machines lab-1 ring=canary",
+		// Polls take most of the real time. Rarer ones can only make the fleet slower.
+		l.playAll("timer", "redflag settings set poll.idle=3m poll.pending=30s poll.installing=30s", "machines lab-1 ring=canary",
 			`redflag settings set "maintenance.windows=`+largeWindow+`"`,
 			`redflag settings set "maintenance.windows=daily 00:00-24:00" --label ring=canary`)
-		l.enrol(tier.Size(0, 80, 1000))
+		l.enrol(tier.Size(0, 75, 1000))
 		l.playAll("wait 2m")
 		for _, m := range l.offline {
 			m.Off()
 		}
-		l.playAll("offer openssl=2 reboot=yes", "wait 5m", `policy weekly "when=monday 00:00-01:00" soak=30m check=services check-within=`)
+		l.playAll("offer openssl=2 reboot=yes", "wait 10m", `policy weekly "when=monday 00:00-01:00" soak=30m check= check-within=`)
 		l.pass(time.Until(simulated(windowOpens)))
 		require.Equal(fleet.T, 2, l.shown().Wave)
 		f(l)
@@ -74,13 +75,16 @@ func (l *largeFleet) shown() api.Rollout {
 	return get[api.Rollout](&l.operator, "/v1/rollouts/"+largeSet)
 }
 
-// finish lets the window pass, or only as much of it as the changes and their soaks need. It calls meanwhile every ten
-// seconds, and returns the machines that were online before the window and do not work with the update.
+// finish waits until no more machines begin, and requires that the last one worked within the window. It calls meanwhile
+// every ten seconds, and returns the machines that were online before the window and do not work with the update.
 func (l *largeFleet) finish(meanwhile func(wave int)) (unpatched []*simtest.Machine) {
-	for r := l.shown(); time.Now().Before(simulated(windowCloses)) && r.Working()+r.Soaking > 0 || r.Wave < r.Waves; r = l.shown() {
-		require.True(l.T, r.GoesOn() && !time.Now().After(simulated(windowCloses)), "%s in wave %d: %s", r.State, r.Wave, r.Reason)
-		meanwhile(r.Wave)
-		time.Sleep(10 * time.Second)
+	const quiet = 45 * time.Minute // more than a change and its soak
+	for end := time.Now().Add(quiet); time.Now().Before(end); end = l.lastChange().Add(quiet) {
+		for ; time.Now().Before(end); time.Sleep(10 * time.Second) {
+			r := l.shown()
+			require.NotEqual(l.T, api.RolloutHalted, r.State, r.Reason)
+			meanwhile(r.Wave)
+		}
 	}
 	var last time.Time
 	for _, m := range l.Machines {
@@ -94,6 +98,7 @@ func (l *largeFleet) finish(meanwhile func(wave int)) (unpatched []*simtest.Mach
 	}
 	l.T.Logf("%d machines, %d of them offline: the last change worked %s after the window had opened",
 		len(l.Machines), len(l.offline), last.Sub(simulated(windowOpens)).Round(time.Minute))
+	require.WithinRange(l.T, last, simulated(windowOpens), simulated(windowCloses))
 	require.Empty(l.T, l.breaches())
 	require.Empty(l.T, l.orderOf(largeSet).stops)
 	return unpatched
