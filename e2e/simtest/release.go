@@ -38,6 +38,7 @@ type Release struct {
 	Fault             Fault
 	On                []string      // the machines on which the fault shows; empty for all
 	Size              int64         // of a bundle's data, in bytes
+	NoUndo            bool          // of a bundle: it has no step rollback, so a machine cannot undo it by itself
 	Lists             []api.Content // of a patch set: the files that a machine fetches through its mirror
 	Packages          []Package     // of a patch set
 	Reboots           bool          // of a patch set: its packages ask for a reboot
@@ -94,7 +95,11 @@ func (f *Fleet) bundle(r *Release) (path string) {
 	_, _ = rand.Read(data)
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
-	for name, content := range map[string][]byte{stepInstall: script, stepRollback: script, "version": []byte(r.String()), "data": data} {
+	files := map[string][]byte{stepInstall: script, stepRollback: script, "version": []byte(r.String()), "data": data}
+	if r.NoUndo {
+		delete(files, stepRollback)
+	}
+	for name, content := range files {
 		require.NoError(f.T, w.WriteHeader(&tar.Header{Name: name, Mode: 0o755, Size: int64(len(content))}))
 		_, err := w.Write(content)
 		require.NoError(f.T, err)

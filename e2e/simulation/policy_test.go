@@ -297,7 +297,7 @@ func TestPolicyCanBeKilled(t *testing.T) {
 		var want []string
 		for n, finished := 0, false; !finished; n++ {
 			name, version := fmt.Sprintf("p%03d", n), fmt.Sprint(n+2)
-			r.policy("only", "when: monday\nname: "+name)
+			r.policy("only", "when: monday\nwave: 100%\nper-site: 0\nsoak: 0s\nname: "+name)
 			r.offer("curl=" + version)
 			ctx, kill := context.WithCancel(t.Context())
 			network := &dying{Host: r.Node.Host, kill: kill}

@@ -176,7 +176,7 @@ func (s *story) setUp(m *simtest.Machine, labels map[string]string) error {
 // publish publishes a version of a bundle, or a patch set.
 func (s *story) publish(args []string) (string, error) {
 	if len(args) < 2 {
-		return "", errors.New("write: publish ARTIFACT VERSION [FAULT] [on=MACHINES] [size=BYTES] [reboot=yes] [PACKAGE=VERSION…]")
+		return "", errors.New("write: publish ARTIFACT VERSION [FAULT] [on=MACHINES] [size=BYTES] [undo=no] [reboot=yes] [PACKAGE=VERSION…]")
 	}
 	r, err := parseRelease(args[2:])
 	if err != nil {
@@ -202,6 +202,8 @@ func parseRelease(args []string) (*simtest.Release, error) {
 			r.On = strings.Split(value, ",")
 		case "reboot":
 			r.Reboots = value == "yes"
+		case "undo":
+			r.NoUndo = value == "no"
 		case "size":
 			size, err := api.ParseBytes(value)
 			if err != nil {
