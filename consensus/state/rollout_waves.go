@@ -318,7 +318,7 @@ func (t *tx) evaluateWave(a *activeRollout, p *progressRow) bool {
 		tried := good + bad + p.Evidence.Soaking
 		harmed := bad - a.countSwitchedOff(bad, tried)
 		certain := harmed*100 > limit*p.Size
-		likely := tried >= min(minSample, p.Size) && harmed*100 > limit*tried
+		likely := tried >= min(minSample, p.Size) && harmed*100 > limit*(tried+a.countAwaitedResults(harmed))
 		if p.Size > 0 && (certain || likely) {
 			t.haltRollout(a, haltRow{Cause: haltFailed, Wave: p.Wave, Agents: bad, Of: tried, Percent: limit})
 			return false
@@ -358,6 +358,15 @@ func (t *tx) evaluateWave(a *activeRollout, p *progressRow) bool {
 		t.haltRollout(a, haltRow{Cause: haltUnsuccessful, Wave: p.Wave, Agents: good, Of: p.Size, Percent: plan.SuccessNeededIn(p.Wave)})
 	}
 	return false
+}
+
+// countAwaitedResults returns how many machines that are still changing count as tried. While only a few have failed, all of
+// them do. Otherwise two unrelated crashes among the first machines to finish would halt a wave of hundreds.
+func (a *activeRollout) countAwaitedResults(failed int) int {
+	if !a.row.Plan.Completed || failed >= minSample {
+		return 0
+	}
+	return int(roaring.AndNot(a.begun, roaring.Or(a.paused, a.lost)).GetCardinality())
 }
 
 // joinDynamicRollouts adds an agent to the dynamic rollouts whose selector it matches. A dynamic rollout stays open for
