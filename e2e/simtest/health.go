@@ -78,6 +78,9 @@ func (b *boot) systemctl(c process.Command) error {
 		fmt.Fprintln(c.Out, "1")
 		return nil
 	}
+	if slices.Contains(c.Argv, "start") || slices.Contains(c.Argv, "restart") {
+		return b.note(func(r *Record) { r.Crashed = "" })
+	}
 	if slices.Contains(c.Argv, "*.service") {
 		if err := b.note((*Record).noteServicesCheck); err != nil {
 			return err

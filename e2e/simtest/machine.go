@@ -245,7 +245,7 @@ func (m *Machine) WriteFile(path, text string) {
 	require.NoError(m.fleet.T, os.WriteFile(path, []byte(text), 0o600))
 }
 
-// Crash stops the service of a package until the next boot, for a reason that no update has caused.
+// Crash stops the service of a package until it is started again, for a reason that no update has caused.
 func (m *Machine) Crash(name string) {
 	m.note(func(r *Record) { r.Crashed, r.Crashes = name, append(slices.Clip(r.Crashes), time.Now()) })
 }

@@ -23,7 +23,7 @@ func TestJudgeNoticesALiftedDefault(t *testing.T) {
 			o.waves, o.defaultWaves = []api.Wave{{Labels: map[string]string{"ring": "canary"}}}, true
 		}, ruleWaves},
 	} {
-		t.Run(c.flag, func(t *testing.T) {
+		t.Run(string(c.breaks), func(t *testing.T) {
 			simtest.RunFleet(t, func(f *simtest.Fleet) {
 				s := newStory(f)
 				s.playAll("machines lab-1 ring=canary", "machines shop-1 shop-2 shop-3", "publish app 1",

@@ -3,6 +3,7 @@ package simulation
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -149,9 +150,15 @@ func TestCrashesDelayOnlyTheirOwnSites(t *testing.T) {
 			require.NotNil(l.T, hit[m.Site], m.Name)
 		}
 		for site := range hit {
-			require.Equal(l.T, waits[site], late[site], "whether %s, with %d machines, is late", site, l.sizes[site])
+			require.Equal(l.T, waits[site], late[site], "whether %s, with %d machines, is late:\n%s", site, l.sizes[site], l.accountOf(site))
 		}
 	})
+}
+
+// accountOf returns the lines of the account that name a machine of a site.
+func (l *largeFleet) accountOf(site string) string {
+	others := func(line string) bool { return !strings.Contains(line, site+"-") }
+	return strings.Join(slices.DeleteFunc(strings.Split(l.account(), "\n"), others), "\n")
 }
 
 // victim returns a machine to which a crash can happen now, or nil. Its site has had none, and has machines still to change.

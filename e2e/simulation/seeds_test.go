@@ -41,7 +41,7 @@ var findingSeeds = []struct {
 }{
 	{10377, `(?s)policy daily .* only=openssl.*policy monthly.*offer openssl=3 crashes`},
 	{10523, `--fetch-ahead\nwait 1h\noff ship-1\nredflag rollout pause LAST\nwait 5m\nsail`},
-	{12943, `(?s)publish app 4 fails.*--per-site 1 --wave 1\nsettle`},
+	{12943, `(?s)publish app 4 fails.*--per-site 1 --wave 1[^\n]*\nsettle`},
 }
 
 func TestFindingSeeds(t *testing.T) {
