@@ -135,8 +135,10 @@ test-e2e-%: package $(TESTERS)
 
 # The simulation uses one core, on which these tests together take over half an hour. So each is a part of its own in make test-release.
 MONTHS := TestFiveMonthsOfAPolicy TestLongScenarios TestThreeYears
+# So are these, whose fleet has 1,000 machines there.
+LARGE := TestLargeFleetIsPatchedInOneWindow TestCrashesDelayOnlyTheirOwnSites
 test-e2e-simulation: $(TESTERS)
-	@$(call RUN_TESTS,,-skip '$(subst $() ,|,$(MONTHS))',./e2e/simulation)
+	@$(call RUN_TESTS,,-skip '$(subst $() ,|,$(strip $(MONTHS) $(if $(RELEASING),$(LARGE))))',./e2e/simulation)
 
 simulate-%: $(TESTERS)
 	@$(call RUN_TESTS,,-run '^$*$$',./e2e/simulation)
@@ -186,7 +188,7 @@ bin/xz/%:
 
 # The parts test what the Go of releases builds. One package at a time, because the long forms also require rates.
 PARTS := test test-units test-race test-race-rest test-full $(FULL_SLOW:./e2e/%=test-e2e-%) test-e2e-simulation test-e2e-patching \
-  test-dashboard test-platforms test-manual test-website soak simulate $(MONTHS:%=simulate-%) test-booted test-booted-upgrade vulncheck
+  test-dashboard test-platforms test-manual test-website soak simulate $(MONTHS:%=simulate-%) $(LARGE:%=simulate-%) test-booted test-booted-upgrade vulncheck
 test-release: export REDFLAG_TESTS := release
 test-release: old-binaries other-xz bin/releases/packages-b90709c bin/releases/packages-df8abc3d ## Run the long forms of all tests, as a release requires (root; run .ci/run all first; PARTS=test-full)
 	.ci/root trixie && .ci/root testing
