@@ -20,6 +20,8 @@ type Terms struct {
 	Turn bool `json:"turn,omitempty"`
 	// Timeout limits the time that the command works. Waiting does not count.
 	Timeout Duration `json:"timeout"`
+	// Soak is that of the Plan. The machine undoes a change by itself only until it has been well for that long.
+	Soak Duration `json:"soak,omitempty"`
 	// AloneUntil is the time until which the agent may begin the change without a node's answer.
 	AloneUntil time.Time `json:"alone_until"`
 	// HoldsEnd is the time from which the change ignores the machine's holds; zero for never.

@@ -73,7 +73,7 @@ func TestOldAgentMustAskBeforeItsUpdate(t *testing.T) {
 	sent := m.poll(api.PollRequest{Protocol: protocol.Announcing}).Commands
 	require.Len(t, sent, 1)
 	terms := sent[0].Terms
-	require.Equal(t, api.Terms{Timeout: terms.Timeout, End: terms.End, AloneUntil: sent[0].CreatedAt}, *terms)
+	require.Equal(t, api.Terms{Timeout: terms.Timeout, Soak: terms.Soak, End: terms.End, AloneUntil: sent[0].CreatedAt}, *terms)
 
 	r.set(map[api.SettingKey]string{api.SettingFreeze: "2000-01-01..2999-12-31 local"})
 	refused := m.asks(protocol.Announcing, "update:a1")

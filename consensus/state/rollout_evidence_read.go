@@ -50,7 +50,7 @@ func (m *Machine) AddCommandTerms(c *api.Command, site Site) {
 	}
 	c.Terms = &api.Terms{
 		Gates: plan.Gates, FetchAhead: plan.FetchAhead, FetchWindows: api.FormatWindows(plan.FetchWindows), Urgent: plan.Urgent,
-		Turn: takesTurns, Timeout: api.Duration(plan.CommandTimeout()), End: a.row.latestDeadline(),
+		Turn: takesTurns, Timeout: api.Duration(plan.CommandTimeout()), Soak: plan.Soak, End: a.row.latestDeadline(),
 		AloneUntil:         slices.MinFunc([]time.Time{c.Deadline, a.row.ExpiresAt}, time.Time.Compare),
 		IgnoreWindowsUntil: a.row.planWithOverrideEnd().IgnoreWindowsUntil,
 		SkipsEmpty:         a.row.installsPatchSet(),
