@@ -252,13 +252,16 @@ func (t *tx) countEvidence(c *command, p *progressRow, row *executionRow) {
 	}
 	t.updateBroken(c, before, row)
 	t.countLateEvidence(c, before, row)
-	if was, is := before.Evidence.Concern, row.Evidence.Concern; was != is {
-		if was != "" {
-			t.delete(concernKey(c, was))
-		}
-		if is != "" {
-			t.putBytes(concernKey(c, is), nil)
-		}
+	t.moveConcern(c, before.Evidence.Concern, row.Evidence.Concern)
+}
+
+// moveConcern lists an agent under another kind of concern in its rollout. An empty kind stands for none.
+func (t *tx) moveConcern(c *command, was, is api.ConcernKind) {
+	if was != is && was != "" {
+		t.delete(concernKey(c, was))
+	}
+	if was != is && is != "" {
+		t.putBytes(concernKey(c, is), nil)
 	}
 }
 

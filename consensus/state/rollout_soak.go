@@ -13,6 +13,7 @@ const maxProblem = 1024
 // EndSoak ends the observation period (soak) of a succeeded command. If Problem is set, the agent counts as failed in
 // its wave. Otherwise the agent counts as succeeded, provided that it has been online for as long as the plan requires.
 // A short turn ends in the same way, but sooner. If the agent has already failed its soak, Problem replaces the stored reason.
+// A Problem that arrives after the soak has ended is recorded too, but halts nothing.
 type EndSoak struct {
 	AgentID   string `cbor:"1,keyasint"`
 	CommandID string `cbor:"2,keyasint"`
@@ -32,7 +33,11 @@ func (e EndSoak) end(t *tx) *api.Error {
 		t.replaceProblem(c, truncate(e.Problem, maxProblem))
 		return nil
 	}
-	if c.active == nil || c.isEarlierTry() || !c.active.soaking.Contains(c.ordinal) {
+	if !c.isInSoak() && c.isLateProblem(e.Problem) && t.hasNewRules() {
+		t.recordLateProblem(c, truncate(e.Problem, maxProblem))
+		return nil
+	}
+	if !c.isInSoak() {
 		return api.Errorf(api.CodeConflict, "command %s is not in a soak", e.CommandID)
 	}
 	row := *c.row
@@ -50,6 +55,38 @@ func (e EndSoak) end(t *tx) *api.Error {
 	}
 	t.putEvidence(c, row)
 	return nil
+}
+
+func (c *command) isInSoak() bool {
+	return c.active != nil && !c.isEarlierTry() && c.active.soaking.Contains(c.ordinal)
+}
+
+// isLateProblem reports whether a problem is the first after a succeeded command whose soak the nodes no longer follow. The
+// machine may have been offline, or have failed just after its last good report.
+func (c *command) isLateProblem(problem string) bool {
+	if problem == "" || c.row == nil || c.isEarlierTry() || (c.isInSoak() && c.rollout.closedAt().IsZero()) {
+		return false
+	}
+	v := &c.row.Evidence
+	return isSuccess(c.row.State) && c.rollout.Plan.Soak > 0 && !v.Wiped && v.Concern != api.ConcernUnwell
+}
+
+// recordLateProblem lists a machine among the concerns of its rollout, which may be over. The waves stay as they were judged.
+func (t *tx) recordLateProblem(c *command, problem string) {
+	row := *c.row
+	row.Evidence.Concern = api.ConcernUnwell
+	row.Evidence.Since = t.now
+	row.Evidence.Problem = problem
+	p := t.progressOf(c.rollout.ID)
+	p.MovedAt = t.now
+	p.Evidence.addCommand(c.row, -1)
+	p.Evidence.addCommand(&row, 1)
+	t.moveConcern(c, c.row.Evidence.Concern, row.Evidence.Concern)
+	t.put(executionKey(c.rollout.ID, c.ordinal), row)
+	if c.active != nil {
+		c.active.updateWatchedSets(c.ordinal, &row)
+	}
+	t.keepFailedVersionAway(c)
 }
 
 // keepFailedVersionAway keeps catch-ups from installing a version again on a machine that may undo it after a failed
@@ -84,8 +121,8 @@ func (t *tx) replaceProblem(c *command, problem string) {
 	t.put(executionKey(c.rollout.ID, c.ordinal), row)
 }
 
-// ReplacesProblem reports whether applying e would replace the stored reason why a machine has failed its soak, the
-// observation period after a change.
+// ReplacesProblem reports whether applying e would replace what is stored about a soak that has ended: the reason why the
+// machine has failed it, or that no problem is known.
 func (m *Machine) ReplacesProblem(e EndSoak) bool {
 	rolloutID, agentID, try, ok := api.SplitTryID(e.CommandID)
 	if !ok || agentID != e.AgentID {
@@ -98,5 +135,5 @@ func (m *Machine) ReplacesProblem(e EndSoak) bool {
 	}
 	c, err := m.index.loadCommand(m.db, rolloutID, agentID, try)
 	m.fail(err)
-	return c != nil && c.hasOtherProblem(e.Problem)
+	return c != nil && (c.hasOtherProblem(e.Problem) || (m.Level() > Floor && c.isLateProblem(e.Problem)))
 }

@@ -56,7 +56,8 @@ func (pl *Polls) takeSoaks(ctx context.Context, seen *api.Presence, reports []ap
 	return next, nil
 }
 
-// takeRepairs records what has come of the rollback with which a machine has answered a failed soak.
+// takeRepairs records what has come of the rollback with which a machine has answered a failed soak, even if the
+// nodes had ended the soak without hearing of the failure.
 func (pl *Polls) takeRepairs(ctx context.Context, agentID string, reports []api.SoakReport) error {
 	for _, r := range reports[:min(len(reports), maxRepairs)] {
 		entry := endSoak(agentID, r.CommandID, r.Problem)
