@@ -72,10 +72,14 @@ func (x *execInstaller) Revert(ctx context.Context, job *Job) error {
 	return x.archiveInstaller.Revert(ctx, job)
 }
 
-// checkUndo refuses a bundle whose author has provided no way back.
+// checkUndo refuses a bundle whose author has provided no way back, or none after the commit step.
 func (x *execInstaller) checkUndo(_ context.Context, job *Job) error {
 	if x.stepPath(job, "rollback") == "" {
 		return errors.New("the bundle has no rollback step")
+	}
+	isCompose := len(job.Spec().Images) > 0 // its commit step keeps what the rollback step needs
+	if job.Removes && !isCompose && x.stepPath(job, "commit") != "" {
+		return fmt.Errorf("%w, and the bundle's commit step may have deleted what its rollback step needs", errFirstVersion)
 	}
 	return nil
 }

@@ -1,9 +1,11 @@
 package install
 
 import (
+	"cmp"
 	"context"
 
 	"redflag/agent/host/versions"
+	"redflag/api"
 )
 
 // A version that is signed with api.Install.Irreversible stays, whatever fails. Only a boot loader, or the binary that starts
@@ -32,12 +34,16 @@ func IsIrreversible(r *versions.Record) bool {
 func (p *Progress) MustStay() bool { return IsIrreversible(&p.New) && !p.IsRollback && !p.Earlier }
 
 // revertOrKeep undoes a failed install, unless its version must stay.
-func revertOrKeep(ctx context.Context, how Installer, job *Job) error {
+func (e *Engine) revertOrKeep(ctx context.Context, how Installer, job *Job) error {
 	if !job.MustStay() {
 		return how.Revert(ctx, job)
 	}
 	if k, ok := how.(Keeper); ok {
 		return k.Keep(ctx, job)
 	}
-	return ErrIrreversible
+	if kind := job.Spec().Kind(); kind == api.InstallFile || kind == api.InstallArchive { // nothing of it runs before the switch
+		return ErrIrreversible
+	}
+	// An install that has failed halfway may have migrated data, so no later rollback may return to the version before it.
+	return cmp.Or(e.Store.SwitchTo(job.New.Name, job.New.FolderName()), ErrIrreversible)
 }

@@ -64,7 +64,7 @@ func (e *Engine) revert(ctx context.Context, how Installer, job *Job) error {
 	e.useReserve(job)
 	var err error
 	for range revertTries {
-		err = revertOrKeep(ctx, how, job)
+		err = e.revertOrKeep(ctx, how, job)
 		if err == nil || errors.Is(err, ErrNoRollback) {
 			break
 		}

@@ -41,7 +41,7 @@ func (e *Engine) HealthCheckFunc(r versions.Record, log hclog.Logger) func(conte
 // its Debian package, and the containers of its Compose project.
 func (e *Engine) Own(ctx context.Context, r versions.Record) *soak.Own {
 	job := &Job{Progress: Progress{New: r}}
-	own := &soak.Own{Artifact: r.Name}
+	own := &soak.Own{Artifact: r.Name, CheckWithin: job.CheckWithin()}
 	for _, name := range slices.Concat(r.Install.Services(), api.CheckedServices(job.Spec().Checks)) {
 		own.Units = append(own.Units, unitOf(name))
 	}
