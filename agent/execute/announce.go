@@ -125,11 +125,16 @@ func (e *Executor) Answered(req *api.PollRequest, resp *api.PollResponse) {
 	if e.onAnswer != nil {
 		e.onAnswer()
 	}
-	e.soaks.forgetDelivered(req.Soaks)
+	for _, id := range e.soaks.forgetDelivered(req.Soaks) {
+		e.markRepairsReported(id)
+	}
 	e.soaks.setWanted(resp.Soak)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	news := e.unreachable
+	if e.unreachable {
+		e.soaks.lookNow()
+	}
 	e.answeredAt = time.Now()
 	e.unreachable = false
 	e.awaitsLink = time.Time{}

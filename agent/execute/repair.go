@@ -43,7 +43,10 @@ func notUndone(cmd *api.Command, why error) string {
 	return "the machine has not undone " + updateOf(cmd) + ", because " + why.Error()
 }
 
-var errFollowed = errors.New("another one has followed it")
+var (
+	errFollowed   = errors.New("another one has followed it")
+	errSoakPassed = errors.New("it had worked for the length of the soak")
+)
 
 // callsForRepair reports whether a failed soak is the fault of an install that the machine should undo. A patch set must ask
 // for that.
@@ -62,8 +65,13 @@ func (e *Executor) planRepair(ctx context.Context, s *activeSoak) {
 		return
 	}
 	done := s.entry.Install
-	why := errFollowed
-	if !e.isUndone(s.entry) {
+	var why error
+	switch {
+	case e.isUndone(s.entry):
+		why = errFollowed
+	case s.HasPassed():
+		why = errSoakPassed
+	default:
 		why = e.engine.CheckUndo(ctx, *done)
 	}
 	if why != nil {
@@ -115,10 +123,7 @@ func (e *Executor) removeFirstVersion(ctx context.Context, t *task) error {
 	if err != nil {
 		return err
 	}
-	e.mu.Lock()
-	followed := slices.ContainsFunc(e.tasks, func(o *task) bool { return o != t && sameFiles(o, t) })
-	e.mu.Unlock()
-	if followed || of == nil || of.Install == nil { // staging the next version has replaced what the removal needs
+	if e.hasNextVersion(t) || of == nil || of.Install == nil { // staging the next version may have replaced what the removal needs
 		return nil
 	}
 	removal := of.Install.Removal(t.repair.Problem)
@@ -132,6 +137,17 @@ func (e *Executor) removeFirstVersion(ctx context.Context, t *task) error {
 		return err
 	}
 	return e.continueInstall(ctx, t)
+}
+
+// hasNextVersion reports whether another command for a task's artifact has downloaded its version, and so may have staged it.
+func (e *Executor) hasNextVersion(t *task) bool {
+	e.mu.Lock()
+	others := slices.DeleteFunc(slices.Clone(e.tasks), func(o *task) bool { return o == t || !sameFiles(o, t) })
+	e.mu.Unlock()
+	return slices.ContainsFunc(others, func(o *task) bool {
+		en, err := e.journal.Get(o.cmd.ID)
+		return err != nil || (en != nil && (en.Fetched != nil || en.Install != nil))
+	})
 }
 
 // windowOpen reports whether the maintenance windows and freezes let a task change the machine now.
@@ -223,8 +239,22 @@ func (t *task) addToRepairOutcome(err error) {
 // reportRepairOutcome makes the next polls tell the nodes how a repair has ended, and whether the machine works again. en is the
 // journal entry of any finished command, and may be nil.
 func (e *Executor) reportRepairOutcome(en *journal.Entry) {
-	if en != nil && en.Repair != nil {
+	if en != nil && en.Repair != nil && !en.Repair.Reported {
 		e.soaks.follow(en.Repair.Of)
+	}
+}
+
+// markRepairsReported keeps the agent from reporting the finished repairs of a command again after each start.
+func (e *Executor) markRepairsReported(id string) {
+	repairs, err := e.journal.Repairs(id)
+	for _, en := range repairs {
+		if en.Final != nil && en.Repair != nil {
+			en.Repair.Reported = true
+			err = errors.Join(err, e.journal.Save(en))
+		}
+	}
+	if err != nil {
+		e.log.Warn("report of a repair not journalled", telemetry.KeyCommand, id, telemetry.KeyError, err)
 	}
 }
 

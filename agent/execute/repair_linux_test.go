@@ -18,6 +18,7 @@ import (
 	"redflag/agent/host/contact"
 	"redflag/agent/install"
 	"redflag/agent/install/installtest"
+	"redflag/agent/journal"
 	"redflag/api"
 	"redflag/internal/wire/failures"
 )
@@ -111,7 +112,11 @@ func (m *shop) update(versions ...string) *activeSoak {
 // watch opens a soak as a node's answer does.
 func (m *shop) watch(id string) *activeSoak {
 	m.soaks.setWanted([]string{id})
-	return m.openSoak(m.t.Context(), id, time.Time{})
+	s := m.openSoak(m.t.Context(), id, time.Time{})
+	if s != nil && s.Own != nil {
+		s.Own.CheckWithin = 0 // the looks follow each other at once
+	}
+	return s
 }
 
 // look checks the machine as often as a result takes, and returns the report of the next poll.
@@ -167,6 +172,12 @@ func TestOwnSoftwareUndoesItselfWhenItsCheckFailsInTheSoak(t *testing.T) {
 
 		m.Answered(&api.PollRequest{Soaks: m.Soaks()}, &api.PollResponse{})
 		require.Empty(t, m.soaks.current())
+
+		m.boot()
+		last, err := m.journal.LastChange()
+		require.NoError(t, err)
+		m.reportRepairOutcome(last)
+		require.Empty(t, m.soaks.current(), "the nodes know the outcome")
 	})
 }
 
@@ -179,7 +190,7 @@ func TestFirstInstallIsRemovedWhenItFailsItsSoak(t *testing.T) {
 		r := m.look(s)
 		cur, err := m.versions.Current("app")
 		require.NoError(t, err)
-		if m.kind == api.InstallModule {
+		if m.kind == api.InstallModule || m.kind == api.InstallExec { // the bundle has a commit step
 			require.Contains(t, r.Problem, "has not undone the update, because it has no version before")
 			require.False(t, r.Repaired)
 			return
@@ -424,4 +435,101 @@ func TestSoakGoesOnWhileALaterSetWaits(t *testing.T) {
 		later := &task{cmd: api.Command{Kind: api.KindInstall, Artifact: api.PatchesArtifact}, payload: api.InstallPatches, state: state}
 		require.Equal(t, want, (&Executor{tasks: []*task{later}}).isChanging(api.PatchesArtifact), state)
 	}
+}
+
+func TestCheckOfAServiceThatAPersonHasStoppedUndoesNothing(t *testing.T) {
+	m := newShop(t, subjectOf(api.InstallFile))
+	m.how().Restart = []string{"till"}
+	m.services(map[string]string{"till": "active"})
+	s := m.update("1.0", "2.0")
+	m.services(map[string]string{"till": "inactive"})
+	m.Write(t, "ill", "")
+	require.Contains(t, m.look(s).Problem, "till.service")
+	m.requireNoRepair()
+}
+
+func TestSoakEndsWithoutANode(t *testing.T) {
+	m := newShop(t, subjectOf(api.InstallFile))
+	m.update("1.0")
+	accept(t, m.journal, api.Command{ID: "short:a", Kind: api.KindInstall, Artifact: "app", Version: "2.0", Soaks: true, Terms: &api.Terms{
+		Soak: 1, End: time.Now().Add(time.Hour), AloneUntil: time.Now().Add(time.Hour),
+	}})
+	m.work()
+	s := m.watch("short:a")
+	m.Unanswered()
+	require.False(t, m.waitsForNode(s))
+	m.look(s)
+	s = m.watch("short:a") // from the journal
+	require.True(t, m.waitsForNode(s))
+
+	m.Answered(&api.PollRequest{}, &api.PollResponse{Soak: []string{"short:a"}})
+	require.False(t, m.waitsForNode(s))
+	m.Write(t, "ill", "")
+	require.Contains(t, m.look(s).Problem, errSoakPassed.Error())
+	m.requireNoRepair()
+
+	m.Unanswered()
+	s.began = s.began.Add(-recoveryTime)
+	require.True(t, m.waitsForNode(s))
+}
+
+// bundleOf returns a bundle whose steps succeed, except for the install of the version broken.
+func bundleOf(broken string, steps ...string) subject {
+	bundle := subjectOf(api.InstallExec)
+	bundle.payload = func(tb testing.TB, v string) []byte {
+		tb.Helper()
+		files := map[string]string{"version": v, "install": "#!/bin/sh\ntest $REDFLAG_VERSION != '" + broken + "'\n"}
+		for _, step := range steps {
+			files[step] = "#!/bin/sh\n"
+		}
+		return installtest.Bundle(tb, files)
+	}
+	return bundle
+}
+
+func TestFirstBundleStaysAfterItsCommitStep(t *testing.T) {
+	for want, steps := range map[string][]string{"commit step may have deleted": {"rollback", "commit"}, failures.RepairRestored: {"rollback"}} {
+		m := newShop(t, bundleOf("", steps...))
+		s := m.update("2.0")
+		m.Write(t, "ill", "")
+		m.look(s)
+		m.work()
+		require.Contains(t, m.look(s).Problem, want)
+	}
+}
+
+func TestOnlyADownloadedVersionKeepsAFirstInstall(t *testing.T) {
+	m := newShop(t, subjectOf(api.InstallFile))
+	repair := &task{cmd: api.Command{Kind: api.KindRollback, Artifact: "app"}}
+	later := &task{cmd: api.Command{ID: "later:a", Kind: api.KindInstall, Artifact: "app", Version: "3.0"}}
+	accept(t, m.journal, later.cmd)
+	m.tasks = []*task{later, repair}
+	require.False(t, m.hasNextVersion(repair))
+	en := next(t, m.journal)
+	en.Fetched = &journal.Fetched{}
+	require.NoError(t, m.journal.Save(en))
+	require.True(t, m.hasNextVersion(repair))
+}
+
+func TestIrreversibleVersionIsCurrentAfterItsInstallStepFails(t *testing.T) {
+	m := newShop(t, bundleOf("2.0", "rollback"))
+	m.how().Irreversible = true
+	m.update("1.0")
+	for range 2 { // a retry runs the step again
+		require.Equal(t, api.StateFailed, m.do(api.KindInstall, "2.0").State)
+		cur, err := m.versions.Current("app")
+		require.NoError(t, err)
+		require.Equal(t, "2.0", cur.Version)
+	}
+	require.Contains(t, m.do(api.KindRollback, "").Failure.Message, install.PointOfNoReturn)
+}
+
+func TestUndoneSetIsJudgedWithoutItsChecks(t *testing.T) {
+	m := newShop(t, subjectOf(api.InstallPatches))
+	s := m.update("1.0", "2.0")
+	m.Write(t, "ill", "")
+	require.NotEmpty(t, m.look(s).Problem)
+	require.False(t, m.look(s).Repaired)
+	require.Equal(t, api.StateSucceeded, m.do(api.KindRollback, "").State)
+	require.True(t, m.look(s).Repaired)
 }

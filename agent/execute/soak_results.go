@@ -59,8 +59,8 @@ func (s *soaks) follow(id string) {
 	s.listChanged()
 }
 
-// forgetDelivered stops following the commands whose last result an answered poll has carried to the nodes.
-func (s *soaks) forgetDelivered(reports []api.SoakReport) {
+// forgetDelivered stops following the commands whose last result an answered poll has carried to the nodes, and returns them.
+func (s *soaks) forgetDelivered(reports []api.SoakReport) (ids []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range reports {
@@ -68,14 +68,21 @@ func (s *soaks) forgetDelivered(reports []api.SoakReport) {
 		if follows && r == s.results[r.CommandID].SoakReport && (r.Repaired || time.Since(since) >= recoveryTime) {
 			delete(s.followed, r.CommandID)
 			s.listChanged()
+			ids = append(ids, r.CommandID)
 		}
 	}
+	return ids
 }
 
 // listChanged forgets the results of the commands that are no longer watched, and wakes RunSoaks. The caller holds s.mu.
 func (s *soaks) listChanged() {
 	watched := s.watched()
 	maps.DeleteFunc(s.results, func(id string, _ soakResult) bool { return !slices.Contains(watched, id) })
+	s.lookNow()
+}
+
+// lookNow wakes RunSoaks.
+func (s *soaks) lookNow() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
@@ -113,6 +120,14 @@ func (s *soaks) set(r api.SoakReport, known bool) bool {
 	}
 	s.results[r.CommandID] = soakResult{r, time.Now()}
 	return r != before.SoakReport
+}
+
+// hasResult reports whether a health check has left a result for a command.
+func (s *soaks) hasResult(id string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_, known := s.results[id]
+	return known
 }
 
 // awaitCheck waits until no health check is running.

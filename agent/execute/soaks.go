@@ -24,6 +24,8 @@ const (
 	longestCheckPause  = time.Minute
 	// bootTime is how long services may take to start after the agent has, unless the payload allows more.
 	bootTime = 5 * time.Minute
+	// assumedSoak is the length of a soak of own software if the node has not sent it.
+	assumedSoak = 5 * time.Minute
 )
 
 // activeSoak is a soak with the journal entry of its command. Once it has a problem, the agent only looks whether the machine works
@@ -53,6 +55,9 @@ func (e *Executor) RunSoaks(ctx context.Context) error {
 			}
 			switch s := active[id]; {
 			case s == nil:
+			case e.waitsForNode(s):
+				s.Pause()
+				s.recovery.Doubt()
 			case e.checkSoak(ctx, s):
 				pause = min(pause, max(time.Since(s.began)/10, shortestCheckPause))
 			default:
@@ -70,6 +75,14 @@ func (e *Executor) RunSoaks(ctx context.Context) error {
 		case <-next:
 		}
 	}
+}
+
+// waitsForNode reports whether health checks are useless until a node answers, because they can no longer lead to a repair.
+func (e *Executor) waitsForNode(s *activeSoak) bool {
+	if s.Problem == "" {
+		return s.HasPassed() && e.offline()
+	}
+	return s.repair == nil && time.Since(s.began) >= recoveryTime && e.soaks.hasResult(s.entry.Command.ID) && e.offline()
 }
 
 // openSoak prepares a soak, which is the period of health checks after a finished command, from the command's journal entry.
@@ -111,8 +124,12 @@ func (e *Executor) openSoak(ctx context.Context, id string, started time.Time) *
 	if s.At.Before(started) {
 		s.Starting = started.Add(within)
 	}
+	if terms := en.Command.Terms; terms != nil {
+		s.Length = time.Duration(terms.Soak)
+	}
 	if s.Problem == "" && en.Install != nil && en.Install.New.Install.Kind() != api.InstallPatches {
 		s.Own = e.engine.Own(ctx, en.Install.New)
+		s.Length = cmp.Or(s.Length, assumedSoak)
 	}
 	return s
 }
@@ -120,12 +137,14 @@ func (e *Executor) openSoak(ctx context.Context, id string, started time.Time) *
 func noChecks(context.Context) error { return nil }
 
 // chooseChecks makes a soak run the health checks of the version that is installed now. For a patch set that was installed, those
-// are the set's own, even if the machine has undone it or has a later set by now.
+// are the set's own, even if the machine has a later set by now. After a failure that holds only while the set is the current one,
+// because its checks may need its packages.
 func (e *Executor) chooseChecks(s *activeSoak) (err error) {
 	en := s.entry
 	var r *versions.Record
+	installedSet := installsPatchSet(en) && (en.State == api.StateSucceeded || (en.State == api.StateFailed && en.Install.Begun()))
 	switch {
-	case installsPatchSet(en) && (en.State == api.StateSucceeded || (en.State == api.StateFailed && en.Install.Begun())):
+	case installedSet && (s.Problem == "" || en.Install.Empty || !e.isUndone(en)):
 		r = &en.Install.New
 	case en.Command.Artifact != "" && en.Command.Kind != api.KindRunModule:
 		r, err = e.versions.Current(en.Command.Artifact)
@@ -151,12 +170,12 @@ func (e *Executor) checkSoak(ctx context.Context, s *activeSoak) bool {
 	changing := e.isChanging(s.entry.Command.Artifact)
 	mayLook := !changing && s.entry.Final != nil && e.chooseChecks(s) == nil
 	if s.Problem == "" {
-		looked, restarted := s.Looked, s.Restarted
+		looked, restarted, minutes, passed := s.Looked, s.Restarted, s.WellFor/time.Minute, s.HasPassed()
 		well := mayLook && s.Look(ctx)
 		if s.Problem != "" {
 			e.handleFailedSoak(context.WithoutCancel(ctx), s)
 		}
-		if s.Problem != "" || s.Looked != looked || !s.Restarted.Equal(restarted) {
+		if s.Problem != "" || s.Looked != looked || !s.Restarted.Equal(restarted) || s.WellFor/time.Minute != minutes || s.HasPassed() != passed {
 			e.saveSoak(s)
 		}
 		if s.Problem == "" {

@@ -31,6 +31,8 @@ type Repair struct {
 	Kernel bool `json:"kernel,omitempty"`
 	// Outcome says what the repair has done, and whether that has helped.
 	Outcome string `json:"outcome,omitempty"`
+	// Reported means that a node has received the outcome.
+	Reported bool `json:"reported,omitempty"`
 }
 
 // ID returns the ID of the repair's command.

@@ -1,11 +1,16 @@
 package soak
 
 import (
+	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"redflag/agent/host/workloads"
 )
+
+// longestIllness limits Own.CheckWithin, so that a repair fits into the default soak.
+const longestIllness = 2 * time.Minute
 
 // Own names the services and containers that belong to a piece of software.
 type Own struct {
@@ -13,6 +18,8 @@ type Own struct {
 	Units []string
 	// Artifact is the name that its containers are labelled with.
 	Artifact string
+	// CheckWithin is how long its health checks may fail before it is blamed, unless the soak is shorter.
+	CheckWithin time.Duration
 }
 
 // has reports whether a workload of a snapshot belongs to the software.
@@ -26,19 +33,80 @@ func (o *Own) has(name string, now workloads.Snapshot) bool {
 	})
 }
 
-// hasCrashed reports whether one of the change's own workloads is down after an error. A person has probably stopped one that
-// is down without.
-func (s *Soak) hasCrashed(name string) bool {
-	return s.Own.has(name, s.seen) && s.Before.FateOf(name, s.seen) != workloads.Stopped
+// streak is a number of looks in a row that have found the same.
+type streak struct {
+	looks int
+	since time.Time
 }
 
-// countOwnFault counts a failed look against the change, if a health check has failed or one of its workloads has crashed.
-func (s *Soak) countOwnFault(checkErr error) {
-	if s.Own != nil && s.failed > 0 && (checkErr != nil || slices.ContainsFunc(s.down, s.hasCrashed)) {
-		s.ownFailed++
-	} else {
-		s.ownFailed = 0
+func (r *streak) add(found bool) {
+	switch {
+	case !found:
+		*r = streak{}
+	case r.looks == 0:
+		*r = streak{1, time.Now()}
+	default:
+		r.looks++
 	}
+}
+
+// blame is what the looks have found out about the software of Soak.Own.
+type blame struct {
+	ran     map[string]bool // its workloads that this process has seen running
+	crashed streak          // one of them is down after an error
+	stopped streak          // one of them is down without
+	ill     streak          // a health check fails, although none of them is stopped
+}
+
+func (s *Soak) isOwn(name string) bool { return s.Own.has(name, s.seen) }
+
+// hasCrashed reports whether one of the change's own workloads is down after an error.
+func (s *Soak) hasCrashed(name string) bool {
+	fate := s.Before.FateOf(name, s.seen)
+	return s.isOwn(name) && (fate == workloads.Died || fate == workloads.NewFailure)
+}
+
+// findStopped reports whether one of the change's own workloads is down or gone without an error. A person has probably stopped
+// it, or is replacing it.
+func (s *Soak) findStopped() bool {
+	if s.blame.ran == nil {
+		s.blame.ran = map[string]bool{}
+	}
+	for name, w := range s.seen.All {
+		staysUp := w.Engine != "" || (!w.Task && !w.OnDemand)
+		expected := w.Enabled && s.Before.FateOf(name, s.seen) == workloads.Stopped // it may have stopped before the first look
+		if s.isOwn(name) && ((w.Running && staysUp) || expected) {
+			s.blame.ran[name] = true
+		}
+	}
+	for name := range s.blame.ran {
+		if w := s.seen.All[name]; !w.Running && (!w.Failed || w.EndedWell) {
+			return true
+		}
+	}
+	return false
+}
+
+// weighBlame counts a look for or against the change's own software. It reports whether the soak must not fail yet, because
+// further looks will show whether the software is at fault.
+func (s *Soak) weighBlame(checkErr error) (inDoubt bool) {
+	if s.Own == nil || s.Before == nil {
+		return false
+	}
+	b := &s.blame
+	checkFails := s.failed > 0 && checkErr != nil
+	b.crashed.add(s.failed > 0 && slices.ContainsFunc(s.down, s.hasCrashed))
+	b.stopped.add(s.findStopped())
+	b.ill.add(checkFails && b.stopped.looks == 0)
+	mayReturn := checkFails && len(s.down) == 0 && time.Since(b.stopped.since) < replaceTime
+	return !s.isOwnFault() && (b.crashed.looks > 0 || b.ill.looks > 0 || mayReturn)
+}
+
+// isOwnFault reports whether the change's own software has broken the machine.
+func (s *Soak) isOwnFault() bool {
+	b := &s.blame
+	staysIll := b.ill.looks >= failedLooks && time.Since(b.ill.since) >= min(s.Own.CheckWithin, longestIllness, cmp.Or(s.Length, longestIllness))
+	return staysIll || b.crashed.looks >= failedLooks || slices.ContainsFunc(s.looping(), s.isOwn)
 }
 
 // findVictims returns Record.Victims for a soak that has just failed.
@@ -47,11 +115,10 @@ func (s *Soak) findVictims() *workloads.Record {
 	if s.Own == nil {
 		return s.Before.Victims(broken, s.seen, false)
 	}
-	isOwn := func(name string) bool { return s.Own.has(name, s.seen) }
-	if s.ownFailed < failedLooks && !slices.ContainsFunc(s.looping(), isOwn) {
+	if !s.isOwnFault() {
 		return nil
 	}
-	died := s.Before.Only(func(w workloads.Workload) bool { return !w.Added && isOwn(w.Name) && slices.Contains(broken, w.Name) })
+	died := s.Before.Only(func(w workloads.Workload) bool { return !w.Added && s.isOwn(w.Name) && slices.Contains(broken, w.Name) })
 	if died == nil {
 		return &workloads.Record{}
 	}

@@ -46,6 +46,7 @@ func TestSoftwareIsBlamedOnlyForItsOwn(t *testing.T) {
 		before func(m *machine, look int)
 		blamed bool
 	}{
+		"its check fails during another's loop": {func(m *machine, look int) { loop("c1")(m, look); checkFails(2, 9)(m, look) }, true},
 		"its container restarts":                {loop("c2"), true},
 		"another container restarts":            {loop("c1"), false},
 		"its check fails after another service": {checkFails(3, 9), true},
@@ -70,5 +71,68 @@ func TestServiceThatKeepsRestartingHasNotRecovered(t *testing.T) {
 			require.Equal(t, second >= 260, r.Look(t.Context(), s, false), second)
 			time.Sleep(time.Second)
 		}
+	})
+}
+
+func TestCheckIsBlamedOnlyIfItKeepsFailingWhileAllRuns(t *testing.T) {
+	for name, c := range map[string]struct {
+		status           string // of the container from the second 0; empty if it is removed
+		runsAt, passesAt int
+		failsAt          int // the soak, or 0
+		blamed           bool
+	}{
+		"a short failure":             {passesAt: 50},
+		"a lasting failure":           {passesAt: 999, failsAt: 60, blamed: true},
+		"it is stopped":               {status: "exited", runsAt: 999, passesAt: 999, failsAt: 120},
+		"it is removed":               {runsAt: 999, passesAt: 999, failsAt: 120},
+		"it is replaced":              {status: "created", runsAt: 100, passesAt: 150},
+		"its replacement never works": {status: "created", runsAt: 100, passesAt: 999, failsAt: 160, blamed: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			m, s := ownSoak(t)
+			s.Own.CheckWithin = time.Minute
+			running := m.containers["c2"]
+			stopped := running
+			stopped.Status = c.status
+			failedAt := 0
+			for second := 0; second < 300 && s.Problem == ""; second += 2 {
+				switch {
+				case second >= c.runsAt:
+					m.containers["c2"] = running
+				case c.status == "":
+					delete(m.containers, "c2")
+				default:
+					m.containers["c2"] = stopped
+				}
+				failsIn(0, c.passesAt)(m, second)
+				if s.Look(t.Context()); s.Problem != "" {
+					failedAt = second
+				}
+				time.Sleep(2 * time.Second)
+			}
+			require.Equal(t, c.failsAt, failedAt, name)
+			require.Equal(t, c.blamed, s.Victims != nil, name)
+		})
+	}
+}
+
+func TestOnlyObservedTimeCountsForTheSoak(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, s := ownSoak(t)
+		s.Length = 2 * time.Minute
+		passesAfter := func(d time.Duration) bool {
+			time.Sleep(d)
+			s.Look(t.Context())
+			return s.HasPassed()
+		}
+		require.False(t, passesAfter(time.Hour))
+		require.False(t, passesAfter(time.Minute))
+		m.container(1)
+		require.False(t, passesAfter(time.Minute), "a restart leaves a doubt")
+		require.True(t, passesAfter(time.Minute))
+
+		s.Pause()
+		m.container(5)
+		require.True(t, s.Look(t.Context()), "restarts over a long time are no loop")
 	})
 }

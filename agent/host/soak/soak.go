@@ -26,6 +26,8 @@ const (
 	// replaceTime is how long a container may be stopped without an error. Compose starts a new one only when those
 	// that it depends on are healthy.
 	replaceTime = 2 * time.Minute
+	// longestGap is the longest time between two looks that counts as observed.
+	longestGap = 2 * time.Minute
 )
 
 // Record is what must survive a restart of the agent or the machine.
@@ -38,6 +40,8 @@ type Record struct {
 	// Restarts counts the restarts of services and containers since the first look. Restarted is the time of the last.
 	Restarts  map[string]int `json:"restarts,omitempty"`
 	Restarted time.Time      `json:"restarted,omitzero"`
+	// WellFor is how long the machine has been seen to be well.
+	WellFor time.Duration `json:"well_for,omitempty"`
 	// Problem says why the machine has failed the soak. It is final. Victims is set if the change is to blame, and has
 	// what had crashed then of all that ran before.
 	Problem string            `json:"problem,omitempty"`
@@ -64,14 +68,17 @@ type Soak struct {
 	// Own is what the change is blamed for, besides its health checks. It is nil for a change of the whole machine, which is
 	// blamed for all that has crashed, and not for a health check.
 	Own *Own
+	// Length is how long the soak lasts, or zero if that is not known.
+	Length time.Duration
 
+	lookedAt  time.Time
 	wasWell   bool                 // since this process began to look
 	seen      workloads.Snapshot   // at the previous look
 	last      map[string]int       // the restarts then
 	down      []string             // the workloads that had stopped then
 	replacing map[string]time.Time // since when containers are stopped without an error
 	failed    int                  // looks in a row
-	ownFailed int                  // looks in a row that have found a fault of Own or of a health check
+	blame     blame
 }
 
 // Look looks at the machine once, and reports whether it is well. If it is not, Problem is set or the
@@ -91,15 +98,34 @@ func (s *Soak) Look(ctx context.Context) (well bool) {
 	case s.wasWell || time.Now().After(s.Starting):
 		s.failed++
 	}
-	s.countOwnFault(checkErr)
-	inDoubt := s.ownFailed > 0 && s.ownFailed < failedLooks
-	if s.failed >= failedLooks && !inDoubt && s.Problem == "" {
+	inDoubt := s.weighBlame(checkErr)
+	looping := s.looping()
+	switch {
+	case inDoubt:
+	case len(looping) > 0:
+		s.Problem = fmt.Sprintf("%s has restarted %d times", looping[0], s.Restarts[looping[0]])
+	case s.failed >= failedLooks:
 		s.Problem = strings.ReplaceAll(err.Error(), "\n", "; ")
 	}
 	if s.Problem != "" && s.Before != nil {
 		s.Victims = s.findVictims()
 	}
-	return err == nil && s.Problem == "" && len(s.replacing) == 0 && time.Since(s.Restarted) >= restartDoubt
+	well = err == nil && s.Problem == "" && len(s.replacing) == 0 && time.Since(s.Restarted) >= restartDoubt
+	if gap := time.Since(s.lookedAt); well && gap <= longestGap {
+		s.WellFor += gap
+	}
+	s.lookedAt = time.Now()
+	return well
+}
+
+// HasPassed reports whether the machine has been well for the soak's whole length. Time in doubt does not count, so a fault that
+// begins during the soak belongs to it.
+func (s *Soak) HasPassed() bool { return s.Length > 0 && s.WellFor >= s.Length }
+
+// Pause prepares for a long time without looks. Restarts before and during that time will not add up to a loop.
+func (s *Soak) Pause() {
+	s.Restarts, s.last = nil, nil
+	s.failed = 0
 }
 
 // Broken returns the workloads that have stopped or keep restarting.
@@ -118,6 +144,7 @@ func (s *Soak) looping() (names []string) {
 			names = append(names, name)
 		}
 	}
+	slices.Sort(names)
 	return names
 }
 
@@ -187,7 +214,7 @@ func (s *Soak) findDown(now workloads.Snapshot) {
 	s.replacing = replacing
 }
 
-// countRestarts adds the restarts since the previous look, and sets Problem if they are a loop.
+// countRestarts adds the restarts since the previous look.
 func (s *Soak) countRestarts(now map[string]int) {
 	if s.last == nil {
 		s.last = now
@@ -195,14 +222,11 @@ func (s *Soak) countRestarts(now map[string]int) {
 	if s.Restarts == nil {
 		s.Restarts = map[string]int{}
 	}
-	for _, name := range slices.Sorted(maps.Keys(now)) {
-		if more := now[name] - s.last[name]; more > 0 && !s.Before.IsUnstable(name) {
+	for name, restarts := range now {
+		if more := restarts - s.last[name]; more > 0 && !s.Before.IsUnstable(name) {
 			if s.Restarted = time.Now(); s.Restarted.After(s.Starting) { // at boot, it may only lack its database
 				s.Restarts[name] += more
 			}
-		}
-		if n := s.Restarts[name]; n >= loopRestarts {
-			s.Problem = fmt.Sprintf("%s has restarted %d times", name, n)
 		}
 	}
 	s.last = now
