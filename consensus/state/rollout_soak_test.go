@@ -30,7 +30,7 @@ func TestProblemAfterTheSoakKeepsTheVersionAway(t *testing.T) {
 			require.Equal(t, before.State, after.State)
 			require.Len(t, after.Concerns, 1)
 			require.Equal(t, []any{api.ConcernUnwell, late.Problem}, []any{after.Concerns[0].Kind, after.Concerns[0].Problem})
-			require.True(t, r.index.assignments[0].failed.Contains(r.index.ordinals[late.AgentID]))
+			require.True(t, r.Machine.index.assignments[0].failed.Contains(r.Machine.index.ordinals[late.AgentID]))
 		})
 	}
 }
