@@ -127,7 +127,7 @@ func (b *browser) undoesSetting(m *harness.Mesh) {
 
 // soaks creates a rollout with a soak, in which the application then breaks.
 func (b *browser) soaks(m *harness.Mesh) {
-	m.Run("publish", m.Path("app.bin"), "--name", "till", "--version", "1.0.0", "--check", "command:test ! -e "+m.Path("broken"))
+	m.Run("publish", m.Path("app.bin"), "--name", "till", "--version", "1.0.0", "--check", "command:test ! -e "+m.Path("broken"), "--check-within", "2s")
 	b.open("/rollouts/new?artifact=till&version=1.0.0&select=all")
 	b.fill("Soak", "2h")
 	b.see("--soak 2h")

@@ -80,7 +80,7 @@ func (s *Soak) findStopped() bool {
 		}
 	}
 	for name := range s.blame.ran {
-		if w := s.seen.All[name]; !w.Running && (!w.Failed || w.EndedWell) {
+		if s.seen.All[name].IsStopped() {
 			return true
 		}
 	}

@@ -80,7 +80,10 @@ func TestCheckIsBlamedOnlyIfItKeepsFailingWhileAllRuns(t *testing.T) {
 		runsAt, passesAt int
 		failsAt          int // the soak, or 0
 		blamed           bool
+		exitCode         int // of a container that no policy restarts
 	}{
+		"it crashes for good":         {status: "exited", exitCode: 1, runsAt: 999, passesAt: 999, failsAt: 60, blamed: true},
+		"a signal ends it":            {status: "exited", exitCode: 143, runsAt: 999, passesAt: 999, failsAt: 120},
 		"a short failure":             {passesAt: 50},
 		"a lasting failure":           {passesAt: 999, failsAt: 60, blamed: true},
 		"it is stopped":               {status: "exited", runsAt: 999, passesAt: 999, failsAt: 120},
@@ -93,7 +96,7 @@ func TestCheckIsBlamedOnlyIfItKeepsFailingWhileAllRuns(t *testing.T) {
 			s.Own.CheckWithin = time.Minute
 			running := m.containers["c2"]
 			stopped := running
-			stopped.Status = c.status
+			stopped.Status, stopped.ExitCode, stopped.Permanent = c.status, c.exitCode, c.exitCode == 0
 			failedAt := 0
 			for second := 0; second < 300 && s.Problem == ""; second += 2 {
 				switch {

@@ -36,6 +36,18 @@ type Workload struct {
 
 	id   string // of a container
 	gone bool   // a container is missing, and so are all others of its engine
+
+	exitCode int // of a container
+}
+
+// stoppedBySignal are the exit codes of a container that SIGINT, SIGKILL or SIGTERM has ended.
+var stoppedBySignal = []int{130, 137, 143}
+
+// IsStopped reports whether a workload is down without an error, as after a person has stopped it. A container that no
+// policy restarts shows its error only in its exit code.
+func (w Workload) IsStopped() bool {
+	hasCrashed := w.Task && w.exitCode != 0 && !slices.Contains(stoppedBySignal, w.exitCode)
+	return !w.Running && (!w.Failed || w.EndedWell) && !hasCrashed
 }
 
 // Container returns the engine's name for a container.
@@ -113,7 +125,7 @@ var notStarted = []int{125, 126, 127, 128}
 
 // ofContainer describes a container as a service. It goes by its name, because Compose replaces the ID.
 func ofContainer(id string, c system.Container) Workload {
-	w := Workload{Engine: c.Engine, Artifact: c.Artifact, id: id}
+	w := Workload{Engine: c.Engine, Artifact: c.Artifact, id: id, exitCode: c.ExitCode}
 	w.Name = ContainerName(c.Name)
 	w.Restarts = c.Restarts
 	w.Task = !c.Permanent
