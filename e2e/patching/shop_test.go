@@ -127,11 +127,10 @@ func (s *shop) offer(packages ...harness.Deb) {
 	}
 }
 
-// rollOut approves all updates with the check that redflag patches setup writes, and starts their rollout with a soak. It
-// returns the preview.
+// rollOut approves all updates, and starts their rollout with a soak. It returns the preview.
 func (s *shop) rollOut(soak string, flags ...string) string {
 	s.t.Helper()
-	preview := s.canary.Approve("1", append([]string{"--to", "all", "--check", "services", "--check-within", "6s"}, flags...)...)
+	preview := s.canary.Approve("1", append([]string{"--to", "all", "--check-within", "6s"}, flags...)...)
 	s.RunJSON(&s.rollout, "rollout", "create", "patches", "--version", "1", "--to", "all", "--wave", "label:ring=canary", "--soak", soak, "--no-retry")
 	return preview
 }
@@ -153,10 +152,10 @@ func (s *shop) awaitSoak() {
 	require.Equal(s.t, 1, r.Soaking, s.Run("commands", "show", s.rollout.ID+":canary"))
 }
 
-// awaitEnd waits until the rollout no longer runs, and requires a state.
+// awaitEnd waits until the rollout neither installs nor watches, and requires a state.
 func (s *shop) awaitEnd(want api.RolloutState) api.Rollout {
 	s.t.Helper()
-	r := s.await("the rollout ends", func(r *api.Rollout) bool { return r.State != api.RolloutRunning })
+	r := s.await("the rollout ends", func(r *api.Rollout) bool { return !r.GoesOn() })
 	require.Equal(s.t, want, r.State, s.Run("rollout", "show", s.rollout.ID)+s.Run("commands", "show", s.rollout.ID+":canary"))
 	return r
 }

@@ -173,7 +173,7 @@ func (r released) checkInstall() {
 	payload := []byte("released " + r.version)
 	require.NoError(r.T, os.WriteFile(r.Path("note.txt"), payload, 0o600))
 	r.Run("publish", r.Path("note.txt"), "--name", "note", "--version", "1.0.0")
-	r.Run("rollout", "create", "note", "--version", "1.0.0", "--to", "label:site=lab", "--watch")
+	r.Run("rollout", "create", "note", "--version", "1.0.0", "--to", "label:site=lab", "--soak", "1s", "--watch")
 	for _, agent := range []string{"kiosk-1", "kiosk-2"} {
 		got, err := os.ReadFile(r.Path(agent, "artifacts", "note", "current", "note.txt"))
 		require.NoError(r.T, err)

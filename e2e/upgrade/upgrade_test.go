@@ -115,7 +115,7 @@ func (r released) rollOutTwice(number int, cli string) {
 	file := r.Path("upgrade.txt")
 	require.NoError(r.T, os.WriteFile(file, []byte(version), 0o600))
 	r.Run("publish", file, "--name", "upgrade", "--version", version, "--deltas", "0")
-	r.Run("rollout", "create", "upgrade", "--version", version, "--to", "label:site=lab", "--wave", "1", "--watch")
+	r.Run("rollout", "create", "upgrade", "--version", version, "--to", "label:site=lab", "--wave", "1", "--soak", "1s", "--watch")
 	for _, agent := range []string{"kiosk-1", "kiosk-2"} {
 		got, err := os.ReadFile(r.Path(agent, "artifacts", "upgrade", "current", "upgrade.txt"))
 		require.NoError(r.T, err)
