@@ -78,6 +78,8 @@ type Config struct {
 	BootIDFile    string
 	// Executable is the file that runs this process. The default is to ask the system.
 	Executable string
+	// AfterCommand is called whenever a command has finished, so that the program can free memory. It may be nil.
+	AfterCommand func()
 	// Debug logs debug messages whatever the settings say.
 	Debug bool
 	// Version is the version of the agent's binary, shown to operators.

@@ -70,6 +70,7 @@ type Executor struct {
 	onIncident      func(api.Incident)
 	onScan          func(context.Context, *api.Inventory)
 	onAnswer        func()
+	onFinish        func()
 	lastScan        atomic.Pointer[outcome] // of the last scan that was reported since the start
 	scanOutdated    atomic.Bool             // see ScanSoon
 	machine         func() (api.Machine, error)
@@ -137,6 +138,8 @@ type Config struct {
 	OnScan func(context.Context, *api.Inventory)
 	// OnAnswer is called after each poll that the cluster has answered. It must not block, and may be nil.
 	OnAnswer func()
+	// OnFinish is called after each command has finished. It may be nil.
+	OnFinish func()
 }
 
 // New returns an executor. Run starts it.
@@ -150,7 +153,7 @@ func New(cfg Config) *Executor {
 	return &Executor{
 		fetcher: cfg.Fetcher, link: cfg.Link, network: cfg.Network,
 		journal: cfg.Journal, versions: cfg.Versions, engine: engine, patches: patches.Register(engine),
-		targets: cfg.Targets, images: cfg.Images, onScan: cfg.OnScan, onAnswer: cfg.OnAnswer,
+		targets: cfg.Targets, images: cfg.Images, onScan: cfg.OnScan, onAnswer: cfg.OnAnswer, onFinish: cfg.OnFinish,
 		log: cfg.Logger, wake: make(chan struct{}, 1), news: make(chan struct{}), onIncident: cfg.OnIncident,
 		machine: cfg.Machine, system: cfg.System, readiness: cfg.Readiness, settings: cfg.Settings, scans: newSchedule(),
 		requestPoll: cfg.RequestPoll, soaks: soaks{wake: make(chan struct{}, 1), results: map[string]soakResult{}},

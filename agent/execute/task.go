@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime/debug"
 	"slices"
 	"time"
 
@@ -157,7 +156,9 @@ func (e *Executor) execute(t *task) error {
 	}
 	e.reportRepairOutcome(t.Entry)
 	e.removeTask(t)
-	debug.FreeOSMemory() // a download leaves buffers that an idle agent does not need
+	if e.onFinish != nil {
+		e.onFinish()
+	}
 	e.requestPoll()
 	return nil
 }

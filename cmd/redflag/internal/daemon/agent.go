@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -82,6 +83,7 @@ It listens on one port, for swarm peers only.`,
 			if err := agent.RunSuccessor(cfg.DataDir); err != nil { // HandOver does not read a configuration from a pipe
 				return err
 			}
+			cfg.AfterCommand = debug.FreeOSMemory // a download leaves buffers that an idle agent does not need
 			a, err := agent.New(cfg)
 			if err != nil {
 				return err
