@@ -163,6 +163,7 @@ func TestContainerThatKeepsCrashingFailsTheSoak(t *testing.T) {
 	m.Run("rollout", "create", "shop@1", "--to", "all", "--soak", "1h", "--rollout-id", "r1")
 	m.Eventually("the soak begins", func() bool { return strings.Contains(m.Run("rollout", "show", "r1"), "1 agent still soaking, 59m") })
 	require.NoError(t, os.WriteFile(m.Path("data", "crash"), nil, 0o600))
-	require.Equal(t, 1, m.AwaitRollout("r1").Counts["succeeded"])
-	require.Regexp(t, `failed: .*\n  a1 failed its soak: container \S*web\S* has restarted \d times`, m.Run("rollout", "show", "r1"))
+	m.Eventually("the machine removes the project", func() bool { return strings.Contains(m.Run("rollout", "show", "r1"), "the machine has undone") })
+	require.Regexp(t, `halted: .*\n  a1 failed its soak: container \S*web\S* has restarted \d times`, m.Run("rollout", "show", "r1"))
+	require.NoFileExists(t, m.Path("a1", "artifacts", "shop", "current"))
 }

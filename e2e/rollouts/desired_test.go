@@ -26,7 +26,7 @@ func TestEveryMachineEndsUpRight(t *testing.T) {
 	agents["a2"].Kill() // revoked in the middle
 	out := m.Run("rollout", "create", "app", "--version", "1.0.0", "--to", "label:role=till", "--wave", "25%", "--rollout-id", "r1", "--watch")
 	require.Contains(t, out, "9 succeeded")
-	require.Contains(t, out, "waiting for 2 offline agents")
+	require.Contains(t, out, "offline, and to follow when back: 2 machines")
 	m.Run("agents", "revoke", "a2")
 	require.Contains(t, m.Run("rollout", "show", "r1"), "1 cancelled")
 

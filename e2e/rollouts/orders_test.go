@@ -52,7 +52,7 @@ func TestOrders(t *testing.T) {
 
 	_, errOut, err := m.Try("agents", "reboot", "--to", "all", "--no-retry")
 	require.Error(t, err, "it asks first")
-	require.Contains(t, errOut, "Reboot 2 machines, all at once?")
+	require.Contains(t, errOut, "Reboot 2 machines?")
 	require.Contains(t, errOut, "pass --yes")
 	r = order("reboot", "--to", "all", "--no-retry", "--yes")
 	require.Contains(t, ends(r, "a2", "failed").Failure.Message, "--allow-reboot")
