@@ -26,7 +26,7 @@ func TestCutOffRegionGoesOn(t *testing.T) {
 	script := "#!/bin/sh\necho >>" + m.Path("installs") + "\nuntil test -e " + m.Path("cut") + "; do sleep 0.1; done\n"
 	require.NoError(t, os.WriteFile(m.Path("bundle", "install"), []byte(script), 0o700))
 	m.Run("publish", m.Path("bundle"), "--name", "app", "--version", "1", "--type", "exec")
-	m.Run("rollout", "create", "app@1", "--to", "all", "--rollout-id", "r1")
+	m.Run("rollout", "create", "app@1", "--to", "all", "--wave", "100%", "--rollout-id", "r1")
 	installs := func() int {
 		b, _ := os.ReadFile(m.Path("installs"))
 		return len(b)

@@ -74,7 +74,7 @@ func TestARolloutGoesOnWithoutItsFirstMachine(t *testing.T) {
 	m.Run("settings", "set", "rollout.offline_after=3s")
 	m.Within(time.Minute, "the others have the version", func() bool { return m.Has("a1", "one") && m.Has("a2", "one") })
 	m.Eventually("the rollout says whom it waits for", func() bool {
-		return strings.Contains(m.Run("rollout", "show", "r1"), "waiting for 1 offline agent, which will follow")
+		return strings.Contains(m.Run("rollout", "show", "r1"), "offline, and to follow when back: 1 machine")
 	})
 	m.AwaitLog("n1", "rollout does not wait for offline agents")
 }
