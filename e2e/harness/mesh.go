@@ -53,10 +53,12 @@ func (m *Mesh) FoundBy(first *Proc) *Proc {
 	m.T.Helper()
 	m.First = first
 	m.Retry("the first node founds a cluster", "keys", "init")
-	m.Run("settings", "set", "poll.idle=1s", "poll.pending=300ms", "poll.downloading=300ms", "poll.failing=300ms", "poll.installing=300ms", "poll.degraded=1s",
-		"cluster.promote_after=1s")
-	if _, problem, err := m.Try("settings", "set", "rollout.soak=0s"); err != nil {
-		m.T.Log("the soak stays, as in a release without that setting:", problem)
+	shorten := []string{
+		"settings", "set", "poll.idle=1s", "poll.pending=300ms", "poll.downloading=300ms", "poll.failing=300ms", "poll.installing=300ms",
+		"poll.degraded=1s", "cluster.promote_after=1s",
+	}
+	if _, _, err := m.Try(append(shorten, "rollout.soak=0s")...); err != nil { // the released versions lack that setting
+		m.Run(shorten...)
 	}
 	return m.First
 }

@@ -85,7 +85,7 @@ func TestNotify(t *testing.T) {
 
 	write("app.bin", "broken")
 	m.Run("publish", m.Path("app.bin"), "--name", "app", "--version", "1", "--check", "command:false", "--check-within", "1s")
-	m.RollOut("--version", "1", "--to", "all")
+	m.RollOut("--version", "1", "--to", "agent:a1")
 	fires("rollout_failed")
 	mailed("critical: a1: ")
 	require.Regexp(t, `Subject: \[RedFlag\] critical: a1: the health checks did not pass .*command:false.* \(the machine has undone the update by itself\)`, read("mailbox"))
@@ -121,7 +121,7 @@ func TestNotify(t *testing.T) {
 	m.Run("nodes", "remove", leader)
 	fires("rollout_failed")
 	m.Publish("2", []byte("fixed"))
-	m.RollOut("--version", "2", "--to", "all")
+	m.RollOut("--version", "2", "--to", "agent:a1")
 	fires("rollout_finished")
 	titles := []string{"critical: a1: ", "critical: node", "resolved: node", "resolved: a1: ", "info: rollout"}
 	for _, title := range titles {
