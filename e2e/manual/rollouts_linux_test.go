@@ -80,7 +80,7 @@ redflag artifacts show app 1.4.0`)
 func repeatsAFailure(you *machine) {
 	you.start("redflag events --follow >events.txt")
 	you.run(`redflag publish app.bin --name broken --version 1 --check command:false --check-within 1s
-redflag rollout create broken --version 1 --to all --no-retry --rollout-id fails`)
+redflag rollout create broken --version 1 --to agent:kiosk-17 --no-retry --rollout-id fails`)
 	you.await("cat events.txt", "broken")
 	you.stop()
 	you.open("rollouts.md").skipTo("commands show").through("commands show", you)

@@ -31,6 +31,8 @@ type Rollouts struct {
 	// before the first request too.
 	Sites   func(*view.View) func(agent string) string
 	Reboots func(kind api.Kind, artifact, version string) api.RebootPolicy
+	// BehindLinkOf is that of package sites. By default, each machine is alone.
+	BehindLinkOf func(agent string) []string
 	// IsDeb is that of package metadata, or nil.
 	IsDeb func(artifact, version string) bool
 	// Usable is that of package metadata. Only readers with a scope need it.
@@ -58,7 +60,8 @@ type Config struct {
 func New(cfg Config) *Rollouts {
 	return &Rollouts{
 		replica: cfg.Replica, nodes: cfg.Nodes, guard: cfg.Guard, presence: cfg.Presence, archive: cfg.Archive, log: cfg.Logger,
-		DataCaps: func(context.Context, api.CreateRolloutRequest) (bool, []string) { return false, nil },
+		DataCaps:     func(context.Context, api.CreateRolloutRequest) (bool, []string) { return false, nil },
+		BehindLinkOf: func(string) []string { return nil },
 	}
 }
 

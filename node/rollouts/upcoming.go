@@ -131,13 +131,14 @@ func (ro *Rollouts) changesOf(v *view.View, f *forecast, members *roaring.Bitmap
 		wait            api.Wait
 	}
 	groups, siteOf := map[key]*api.UpcomingChange{}, ro.Sites(v)
+	hasNeighbours := ro.neighbourTest()
 	restarts := ro.Reboots(f.Kind, f.Artifact, cmp.Or(f.Undoes, f.Version))
 	for ordinal, agent := range ro.replica.State().AgentsOf(members) {
 		m := seen.member(f.ID, ordinal)
 		m.step.Wait = v.Wait(m.step.Wait, f.ID)
 		k := key{site: siteOf(agent.ID), wait: f.changeWaitOf(m)}
 		if k.wait.EndsBy != api.EndsByPerson {
-			k.dependsOn = f.dependsOn(m, k.wait.Code)
+			k.dependsOn = f.dependsOn(m, k.wait.Code, f.Plan.HasOwnTurns() || f.Plan.HalfSite && hasNeighbours(agent))
 		}
 		if groups[k] == nil {
 			c := &api.UpcomingChange{Site: k.site, Rollout: f.ID, Kind: f.Kind, Artifact: f.Artifact, Version: f.Version, Restarts: restarts}
@@ -157,6 +158,18 @@ func (ro *Rollouts) changesOf(v *view.View, f *forecast, members *roaring.Bitmap
 	return all
 }
 
+// neighbourTest returns a function that reports whether a machine shares its link or its label "site" with another.
+func (ro *Rollouts) neighbourTest() func(*api.Agent) bool {
+	sizes := map[string]uint64{} // by label
+	return func(agent *api.Agent) bool {
+		label, ok := agent.Labels["site"]
+		if _, known := sizes[label]; ok && !known {
+			sizes[label] = ro.replica.State().Selected(api.Selector{Labels: map[string]string{"site": label}}).GetCardinality()
+		}
+		return sizes[label] > 1 || len(ro.BehindLinkOf(agent.ID)) > 1
+	}
+}
+
 // changeWaitOf is waitOf, but for a member that is downloading returns what its change will wait for.
 func (f *forecast) changeWaitOf(m member) api.Wait {
 	if m.step.Fetches && m.step.Wait.Code == "" {
@@ -168,7 +181,7 @@ func (f *forecast) changeWaitOf(m member) api.Wait {
 }
 
 // dependsOn returns the words of api.UpcomingChange.DependsOn, with spaces between them.
-func (f *forecast) dependsOn(m member, code api.WaitCode) (words string) {
+func (f *forecast) dependsOn(m member, code api.WaitCode, takesTurns bool) (words string) {
 	add := func(word string, applies bool) {
 		if applies {
 			words += word + " "
@@ -179,7 +192,7 @@ func (f *forecast) dependsOn(m member, code api.WaitCode) (words string) {
 	add("hold", code == waits.Hold || m.Held)
 	add("link", !m.Online || code == waits.NoNode || code == waits.Busy)
 	add("setting", f.calendars.of[m.ordinal] != nil && !f.calendars.of[m.ordinal].expires.IsZero())
-	add("turn", f.Plan.HasOwnTurns() && !f.Rebooting.Contains(m.ordinal))
+	add("turn", takesTurns && !f.Rebooting.Contains(m.ordinal))
 	add("wave", !f.Released.Contains(m.ordinal))
 	return words
 }
