@@ -155,6 +155,7 @@ esac
 
 func TestOwnSoftwareUndoesItselfWhenItsCheckFailsInTheSoak(t *testing.T) {
 	eachShop(t, ownTypes, func(t *testing.T, m *shop) {
+		t.Helper()
 		s := m.update("1.0", "2.0")
 		m.Write(t, "ill", "")
 		r := m.look(s)
@@ -183,6 +184,7 @@ func TestOwnSoftwareUndoesItselfWhenItsCheckFailsInTheSoak(t *testing.T) {
 
 func TestFirstInstallIsRemovedWhenItFailsItsSoak(t *testing.T) {
 	eachShop(t, ownTypes[:5], func(t *testing.T, m *shop) {
+		t.Helper()
 		s := m.update("2.0")
 		m.Write(t, "ill", "")
 		m.look(s)
@@ -304,6 +306,7 @@ func TestRestartedServiceMayEndIfItStartsOnDemand(t *testing.T) {
 
 func TestIrreversibleVersionStays(t *testing.T) {
 	eachShop(t, append([]api.InstallType{api.InstallPatches}, ownTypes...), func(t *testing.T, m *shop) {
+		t.Helper()
 		m.how().Irreversible = true
 		m.update("1.0")
 		m.Write(t, "ill", "")
@@ -352,6 +355,7 @@ func (l cutLink) probe() *contact.Probe {
 func TestUpdateThatCutsTheLinkIsUndoneUnlessItIsIrreversible(t *testing.T) {
 	for irreversible, want := range map[bool]api.State{false: api.StateRolledBack, true: api.StateFailed} {
 		eachShop(t, ownTypes[:5], func(t *testing.T, m *shop) {
+			t.Helper()
 			m.how().ContactWithin = api.Duration(time.Millisecond)
 			m.how().Irreversible = irreversible
 			m.network = cutLink{m}.probe()

@@ -30,9 +30,9 @@ func TestVotersBesideAMachine(t *testing.T) {
 		"a cloned server":                   {clones, "a", "10.0.0.2", "10.0.0.2", "n1 n3"},
 		"another clone of that image":       {clones, "a", "10.0.0.9", "10.0.0.9", ""},
 		"a clone whose name means loopback": {"a@127.0.1.1 a@10.0.0.2 a@10.0.0.3", "a", "127.0.0.1", "10.0.0.1", "n2 n3"},
-		"two nodes on one server":           {"a@10.0.0.1 a@10.0.0.1 c@10.0.0.3", "a", "192.0.2.9", "", "n3"},
+		"two nodes on one server":           {"a@10.0.0.1 a@10.0.0.1 c@10.0.0.3", "a", "192.0.2.9", "", "n3"}, //nolint:dupword // two nodes are alike
 		"machines that share a network":     {"a@127.0.0.1 b@127.0.0.1 c@127.0.0.1", "c", "127.0.0.1", "", "n1 n2"},
-		"one host":                          {"a@127.0.0.1 a@127.0.0.1 a@127.0.0.1", "a", "127.0.0.1", "10.0.0.1", ""},
+		"one host":                          {"a@127.0.0.1 a@127.0.0.1 a@127.0.0.1", "a", "127.0.0.1", "10.0.0.1", ""}, //nolint:dupword // two nodes are alike
 		"one host, some IDs not recorded":   {"a@127.0.0.1 @127.0.0.2 a@127.0.0.3", "a", "127.0.0.1", "10.0.0.1", ""},
 		"one host with three addresses":     {clones, "a", "10.0.0.1", "10.0.0.1 10.0.0.2 10.0.0.3", ""},
 	} {
