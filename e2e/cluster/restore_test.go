@@ -97,7 +97,7 @@ func newWorstDay(t *testing.T) *worstDay {
 
 	d.publishAs("tool", "1")
 	d.Run("agent", "hold", "--data-dir", d.Path("a2"), "--for", "1h")
-	d.RunJSON(&d.halfDone, "rollout", "create", "tool", "--version", "1", "--to", "agent:a1,a2")
+	d.RunJSON(&d.halfDone, "rollout", "create", "tool", "--version", "1", "--to", "agent:a1,a2", "--wave", "100%")
 	d.Eventually("the rollout is half done", func() bool {
 		return d.CommandOf(d.halfDone, "a1").State == "succeeded" && d.CommandOf(d.halfDone, "a2").State == "running"
 	})
