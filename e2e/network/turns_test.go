@@ -48,7 +48,7 @@ test $site != west
 	for _, site := range sites {
 		crossed[site] = m.crossing(site, size)
 	}
-	m.Run("rollout", "create", "app@1", "--to", "all", "--wave", "100%", "--per-site", "1", "--rollout-id", "r1")
+	m.Run("rollout", "create", "app@1", "--to", "all", "--wave", "100%", "--max-failure-ratio", "100", "--per-site", "1", "--rollout-id", "r1")
 	var r api.Rollout
 	show := func(via *harness.Proc) {
 		r = api.Rollout{}
