@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/url"
 	"slices"
 	"strings"
@@ -70,12 +71,14 @@ func (f *Fix) completePlan(ctx context.Context, s *Step) error {
 	// An install has the same waves as a reboot, and its set may not be signed yet.
 	query := url.Values{"select": strings.Fields(s.Rollout.Selector.String()), "kind": {string(api.KindReboot)}, "plan": {string(plan)}}
 	estimate, err := get[api.Price](ctx, f.Client, "/v1/price?"+query.Encode())
-	if err != nil {
-		return nil //nolint:nilerr // an urgent fix goes on without a preview
+	if err == nil {
+		s.Plan = cmp.Or(estimate.Plan, &s.Rollout.Plan)
 	}
-	s.Plan = cmp.Or(estimate.Plan, &s.Rollout.Plan)
-	if s.Plan.HasWaves() || len(s.Agents) < 2 {
-		return nil
+	if cmp.Or(s.Plan, &s.Rollout.Plan).HasWaves() || len(s.Agents) < 2 {
+		return nil // an urgent fix with waves of its own goes on without a preview
+	}
+	if err != nil {
+		return fmt.Errorf("nothing is done, because the cluster has not said which machines would go first: %w", err)
 	}
 	return api.Errorf(api.CodeConflict, "nothing is done, because no machine would go first until all nodes have this version of RedFlag").
 		WithHint("upgrade them, or pass a policy that has the key wave: redflag patches fix CVE --file POLICY")

@@ -293,4 +293,10 @@ func TestFixNeverReachesAllMachinesAtOnceUnasked(t *testing.T) {
 	require.True(t, s.Plan.DefaultWaves)
 	r.answers["/v1/price"] = api.Price{}
 	require.ErrorContains(t, f.completePlan(t.Context(), s), "no machine would go first")
+
+	r.answers["/v1/price"] = "no price"
+	s.Plan = nil
+	require.ErrorContains(t, f.completePlan(t.Context(), s), "has not said which machines would go first")
+	s.Rollout.Plan.Waves = []api.Wave{{Agents: 1}}
+	require.NoError(t, f.completePlan(t.Context(), s))
 }
