@@ -109,7 +109,8 @@ func (a *activeRollout) isDefaultCanaryWave() bool {
 // showDone shows a running rollout as done if all of its online machines have finished. It goes on watching them, and
 // offline machines still get their commands.
 func (a *activeRollout) showDone(p *progressRow, out *api.Rollout) {
-	if out.State == api.RolloutRunning && p.count(api.State.Terminal) > 0 && a.awaitsNoOnlineAgent() {
+	wasTried := func(s api.State) bool { return s.Terminal() && s != api.StateCancelled }
+	if out.State == api.RolloutRunning && p.count(wasTried) > 0 && a.awaitsNoOnlineAgent() {
 		out.State = api.RolloutDone
 	}
 }

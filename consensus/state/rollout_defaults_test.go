@@ -150,6 +150,14 @@ func TestLastWaveIsWatchedAfterTheRolloutIsDone(t *testing.T) {
 	require.Empty(t, r.released(3), "the machine that was offline does not get it")
 }
 
+func TestCancelledCommandDoesNotMakeARolloutDone(t *testing.T) {
+	r := held(t, 2)
+	r.must(plain(api.Plan{Waves: []api.Wave{{Percent: 100}}}))
+	r.must(CancelCommand{CommandID: "r1:" + agentName(0)})
+	r.after(0, 2, 1)
+	require.Equal(t, api.RolloutRunning, r.shown().State)
+}
+
 func TestZeroToleratesNoFailure(t *testing.T) {
 	for noFailures, want := range map[bool]api.RolloutState{false: api.RolloutRunning, true: api.RolloutHalted} {
 		r := held(t, 20)
