@@ -85,6 +85,7 @@ func TestClusterKnowsAPolicy(t *testing.T) {
 		scan()
 		r.says("nothing is due")
 		require.NotContains(t, health(), ofPolicy)
+		time.Sleep(2 * time.Hour) // until then, the conditions depend on which shop has polled first
 		r.listingsFit()
 	})
 }
