@@ -90,6 +90,9 @@ type Install struct {
 	// Irreversible marks a point of no return, such as a migration of data. A machine never undoes such a version by itself,
 	// and a rollback of it is refused.
 	Irreversible bool `json:"irreversible,omitempty"`
+	// NoReturnBefore is the newest earlier version that is irreversible. A machine never returns from this version to one
+	// before that, even if it has skipped the irreversible one.
+	NoReturnBefore string `json:"no_return_before,omitempty"`
 	// Reboot says whether the machine restarts after an InstallPatches, InstallMSI or
 	// InstallEXE. The default is RebootNever.
 	Reboot RebootPolicy `json:"reboot,omitempty"`

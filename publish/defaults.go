@@ -7,6 +7,7 @@ import (
 
 	"redflag/api"
 	"redflag/internal/wire/protocol"
+	"redflag/trust"
 )
 
 // ContactTime returns the default of how.ContactWithin. The wait is a step, so a shorter step timeout limits it.
@@ -29,7 +30,34 @@ func (p *Publisher) withDefaults(ctx context.Context, name, version string, how 
 		p.warn(name+" "+version+" is already signed, and can still be rolled back", "to mark a point of no return, publish a new version")
 		return earlier, nil
 	}
-	return withContact(how).WithRestartOfChecked(), p.checkIrreversible(ctx, how)
+	out := withContact(how)
+	if out.Kind() != api.InstallPatches { // a set does not contain the earlier ones
+		out.NoReturnBefore = lastPointOfNoReturn(published, version)
+	}
+	return out.WithRestartOfChecked(), p.checkIrreversible(ctx, how)
+}
+
+// lastPointOfNoReturn returns the newest irreversible version before one, or "". Later versions remember a withdrawn one.
+// A version that is already signed keeps its answer.
+func lastPointOfNoReturn(published []trust.Target, version string) (last string) {
+	isBefore := func(a, b string) bool {
+		order, err := trust.CompareVersions(a, b)
+		return err == nil && order < 0
+	}
+	for _, t := range published {
+		how := cmp.Or(t.Custom.Install, &api.Install{})
+		point := how.NoReturnBefore
+		switch {
+		case t.Custom.Version == version:
+			return point
+		case how.Irreversible:
+			point = t.Custom.Version
+		}
+		if isBefore(point, version) && (last == "" || isBefore(last, point)) {
+			last = point
+		}
+	}
+	return last
 }
 
 // withContact adds the contact check to a version that can be undone. For a patch set, zero is the approver's choice.

@@ -47,6 +47,12 @@ func TestDefaultsOfAVersion(t *testing.T) {
 		}
 	}
 
+	for version, want := range map[string]string{"4": "", "4.1": "", "5.1": "5", "5.2": "5"} {
+		_, err := p.File(t.Context(), file, "app", version, &api.Install{ContactWithin: short})
+		require.NoError(t, err, version)
+		require.Equal(t, want, signed.NoReturnBefore, version)
+	}
+
 	signWithoutDefaults("6", nil)
 	_, err = p.File(t.Context(), file, "app", "6", nil)
 	require.NoError(t, err, "a repeat is no conflict")

@@ -528,6 +528,20 @@ func TestIrreversibleVersionIsCurrentAfterItsInstallStepFails(t *testing.T) {
 	require.Contains(t, m.do(api.KindRollback, "").Failure.Message, install.PointOfNoReturn)
 }
 
+func TestMachineThatSkipsAPointOfNoReturnDoesNotGoBack(t *testing.T) {
+	for point, want := range map[string]string{"1.0": "1.0", "1.5": "2.0"} {
+		m := newShop(t, subjectOf(api.InstallFile))
+		m.how().NoReturnBefore = point
+		m.update("1.0")
+		m.Write(t, "ill", "")
+		m.do(api.KindInstall, "2.0")
+		require.Equal(t, want, m.probe(m.Box, t))
+		if want == "2.0" {
+			require.Contains(t, m.do(api.KindRollback, "").Failure.Message, "cannot go back from 2.0 to 1.0: 1.5 lies between them")
+		}
+	}
+}
+
 func TestUndoneSetIsJudgedWithoutItsChecks(t *testing.T) {
 	m := newShop(t, subjectOf(api.InstallPatches))
 	s := m.update("1.0", "2.0")

@@ -61,8 +61,12 @@ func (e *Executor) rollback(ctx context.Context, t *task) error {
 	if withdrawn && install.IsIrreversible(prev) {
 		return irreversibleError(prev)
 	}
-	if (prev == nil || withdrawn) && cur != nil && t.cmd.ReturnTo != "" {
+	tooEarly := prev != nil && install.CrossesPointOfNoReturn(cur, prev.Version)
+	if (prev == nil || withdrawn || tooEarly) && cur != nil && t.cmd.ReturnTo != "" {
 		return e.installEarlierVersion(ctx, t, cur)
+	}
+	if tooEarly {
+		return crossingError(cur, prev.Version)
 	}
 	if withdrawn {
 		return api.Failf(api.ErrorNoPrevious, "%s %s, the version before the current one, was withdrawn", name, prev.Version)
@@ -94,6 +98,12 @@ func irreversibleError(r *versions.Record) error {
 	return api.Failf(api.ErrorNoPrevious, "%s %s cannot be undone, because %s; roll out a later version that fixes it", r.Name, r.Version, install.PointOfNoReturn)
 }
 
+// crossingError refuses a rollback from cur to a version before a point of no return.
+func crossingError(cur *versions.Record, to string) error {
+	return api.Failf(api.ErrorNoPrevious, "%s cannot go back from %s to %s: %s lies between them, and %s; roll out a later version that fixes it",
+		cur.Name, cur.Version, to, cur.Install.NoReturnBefore, install.PointOfNoReturn)
+}
+
 // metadataWait is how long a rollback waits for the newest metadata. The time is short, because a rollback must also work
 // without a link.
 const metadataWait = 30 * time.Second
@@ -118,6 +128,9 @@ func (e *Executor) installEarlierVersion(ctx context.Context, t *task, cur *vers
 	version := t.cmd.ReturnTo
 	if err := api.CheckID("version", version); err != nil {
 		return err
+	}
+	if install.CrossesPointOfNoReturn(cur, version) {
+		return crossingError(cur, version)
 	}
 	target, err := e.verifiedTarget(ctx, t, version)
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 
 	"redflag/agent/host/versions"
 	"redflag/api"
+	"redflag/trust"
 )
 
 // A version that is signed with api.Install.Irreversible stays, whatever fails. Only a boot loader, or the binary that starts
@@ -30,8 +31,21 @@ func IsIrreversible(r *versions.Record) bool {
 	return r != nil && r.Install != nil && r.Install.Irreversible
 }
 
-// MustStay reports whether the job installs a version that must never be undone. A failed rollback to such a version may be.
-func (p *Progress) MustStay() bool { return IsIrreversible(&p.New) && !p.IsRollback && !p.Earlier }
+// CrossesPointOfNoReturn reports whether an irreversible version lies between r and an earlier version.
+func CrossesPointOfNoReturn(r *versions.Record, earlier string) bool {
+	if r == nil || r.Install == nil || r.Install.NoReturnBefore == "" {
+		return false
+	}
+	order, err := trust.CompareVersions(earlier, r.Install.NoReturnBefore)
+	return err != nil || order < 0
+}
+
+// MustStay reports whether the job installs a version that must never be undone, or skips one. A failed rollback to such a
+// version may be undone.
+func (p *Progress) MustStay() bool {
+	skips := p.Old != nil && CrossesPointOfNoReturn(&p.New, p.Old.Version)
+	return (IsIrreversible(&p.New) || skips) && !p.IsRollback && !p.Earlier
+}
 
 // revertOrKeep undoes a failed install, unless its version must stay.
 func (e *Engine) revertOrKeep(ctx context.Context, how Installer, job *Job) error {
