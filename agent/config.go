@@ -4,12 +4,14 @@ import (
 	"context"
 	"net"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"redflag/agent/cluster/nodes"
 	"redflag/agent/execute"
+	"redflag/agent/host/comeback"
 	"redflag/agent/host/contact"
 	"redflag/agent/host/process"
 	"redflag/agent/host/system"
@@ -67,6 +69,8 @@ type Config struct {
 	OSUpdates bool
 	// AllowReboot allows commands to restart the machine.
 	AllowReboot bool
+	// RebootDespite lists what defers no reboot of this machine, in the words of comeback.Acceptable.
+	RebootDespite []string
 	// NoOverrideHolds forbids rollouts to override the holds and hooks of the machine.
 	NoOverrideHolds bool
 	// NoMarkGood leaves it to another program to confirm the slot of a RAUC device after an ordinary boot.
@@ -152,6 +156,11 @@ func (c *Config) validateValues() error {
 	if err := api.CheckWindows(c.Windows); err != nil {
 		return err
 	}
+	for _, kind := range c.rebootDespite() {
+		if !slices.Contains(comeback.Acceptable, kind) {
+			return api.Errorf(api.CodeInvalid, "--reboot-despite does not know %.40q", kind).WithHint("use some of %v", comeback.Acceptable)
+		}
+	}
 	if c.KeepVersions < 0 || c.VersionsBudget < 0 {
 		return api.Errorf(api.CodeInvalid, "--keep-versions or --versions-budget is negative").WithHint("use --keep-versions 2")
 	}
@@ -159,6 +168,13 @@ func (c *Config) validateValues() error {
 		return api.Errorf(api.CodeInvalid, "a bandwidth limit is negative").WithHint("use a rate such as 8mbit, or unlimited")
 	}
 	return nil
+}
+
+func (c *Config) rebootDespite() (kinds []comeback.Kind) {
+	for _, word := range c.RebootDespite {
+		kinds = append(kinds, comeback.Kind(word))
+	}
+	return kinds
 }
 
 // EnrolmentFlags validates the enrolment options of c, and returns them as values for a

@@ -20,9 +20,9 @@ import (
 	"redflag/agent/fetch/link"
 	"redflag/agent/fetch/loopback"
 	"redflag/agent/fetch/swarm"
+	"redflag/agent/host/comeback"
 	"redflag/agent/host/holds"
 	"redflag/agent/host/versions"
-	"redflag/agent/host/workloads"
 	"redflag/agent/inventory"
 	"redflag/agent/journal"
 	"redflag/agent/poll"
@@ -193,14 +193,14 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	}
 	pollCfg.Rejoiner = &identity.Rejoiner{Config: a.identityConfig(), Membership: member, Targets: targets, Nodes: client.Nodes}
 	pollCfg.Versions, pollCfg.Logs, pollCfg.Swarms = store, logs, swarm.NewReporter(peers).Report
-	var byHand workloads.ByHand
+	var notEnabled comeback.NotEnabled
 	pollCfg.Readiness = func() *api.Readiness {
 		r := poll.Readiness(ctx, a.cfg.DataDir, peers.Seeded(), machine, a.cfg.Windows, held.Current())
 		if !a.cfg.AllowReboot {
 			r.NoSafetyNet = append(r.NoSafetyNet, machine.WithoutReboots()...)
 		}
 		r.Damage = peers.Damage()
-		r.NotEnabled = byHand.Of(ctx, machine.System)
+		r.NotEnabled = notEnabled.Of(ctx, machine.System)
 		return r
 	}
 	var polled backoff.Signal
@@ -244,7 +244,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 		Host: host, Machine: pollCfg.Machine, System: machine, Readiness: pollCfg.Readiness,
 		AllowReboot: a.cfg.AllowReboot, NoOverrideHolds: a.cfg.NoOverrideHolds, Windows: a.cfg.Windows, NetworkTimeout: a.cfg.NetworkTimeout,
 		Settings: limits.Settings, Holds: held, RequestPoll: poller.RequestPoll, OnIncident: member.AddIncident, OnScan: installed.Scanned, OnAnswer: installed.Polled,
-		OnFinish: a.cfg.AfterCommand,
+		OnFinish: a.cfg.AfterCommand, RebootDespite: a.cfg.rebootDespite(),
 	})
 
 	forEngines := &loopback.Listener{File: images.AddressFile(a.cfg.DataDir), Logger: a.log.Named("images"), Handler: engines, Sockets: a.cfg.Sockets, Awake: &polled}

@@ -125,9 +125,9 @@ const (
 	StateTimedOut   State = "timed_out" // its deadline passed; agents never report this state
 	StateCancelled  State = "cancelled"
 	StateRolledBack State = "rolled_back" // the new version failed its check and the previous one runs again
-	// StateKeptBack means that the machine installed a patch set but kept back some of its updates.
-	// It is neither a success nor a failure. Agents report StateSucceeded, and nodes
-	// convert that report to this state.
+	// StateKeptBack means that the machine installed a patch set but kept back some of its updates, or
+	// that it has decided against a command to reboot. It is neither a success nor a failure. Nodes
+	// derive this state from the agent's report.
 	StateKeptBack State = "kept_back"
 )
 

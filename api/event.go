@@ -188,7 +188,10 @@ const (
 	// EventAgentsDamaged (warning) opens when a stored payload has gone bad on a machine's disk. It is resolved when a
 	// day has passed without more damage.
 	EventAgentsDamaged EventKind = "agents_damaged"
-	// EventServicesEnded (warning) opens when a reboot by RedFlag has ended a service that was running but is not
+	// EventRebootDeferred (warning) opens when machines have left out a reboot, because they would not come back as they
+	// are. It is resolved when they have rebooted, or the reason has gone.
+	EventRebootDeferred EventKind = "reboot_deferred"
+	// EventServicesEnded (warning) opens when an agent up to 1.2.0 has rebooted, and so ended a service that is not
 	// enabled. It is resolved by "redflag events resolve".
 	EventServicesEnded EventKind = "services_ended"
 	// EventAgentsRestarting (warning) opens when an agent has restarted four times, each within ten minutes of the
@@ -261,7 +264,7 @@ var EventKinds = []EventKind{
 	EventRegionSilent, EventAgentsSilent, EventAgentsDegraded, EventAgentsRestarting, EventAgentsCloned, EventAgentsWithdrawn,
 	EventAgentsHeld, EventAgentsDamaged, EventSecurityOverdue, EventNodeLost, EventNodeUnhealthy, EventExpiryNear, EventExpiryDue, EventNotifierSilent,
 	EventClusterRestored, EventSecurityUnknown, EventAllowanceLow, EventAllowanceWaiting, EventSiteCopies, EventUpdatesBlocked,
-	EventFileMissing, EventServicesEnded, EventAgentsOutdated,
+	EventFileMissing, EventServicesEnded, EventAgentsOutdated, EventRebootDeferred,
 }
 
 // The settings for events.

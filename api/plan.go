@@ -118,6 +118,9 @@ type Plan struct {
 	// AtOnce lets all machines of a rollback begin outside of SettingWindows, as broken ones do anyway. A reboot still waits
 	// for the window, and an agent's own windows still count. It needs the role admin, as that setting does.
 	AtOnce bool `json:"at_once,omitempty" cbor:"22,keyasint,omitempty"`
+	// Force makes the machines of a reboot go down although they might not come back as they are, for example because a disk
+	// asks for a passphrase. Windows, holds and the agent's permission to reboot still count.
+	Force bool `json:"force,omitempty" cbor:"30,keyasint,omitempty"`
 
 	// In Go, a zero value asks for the default. These fields ask for the zero of MaxFailurePercent, Soak, PerSite and
 	// DownloadEarly instead.

@@ -31,7 +31,7 @@ type Readiness struct {
 	// NoSafetyNet says why a bad patch set might not undo itself on the machine, such as a boot loader that cannot
 	// try a kernel. It keeps no command from the machine.
 	NoSafetyNet []string `json:"no_safety_net,omitempty"`
-	// NotEnabled names the running services that a reboot would end, because they are not enabled.
+	// NotEnabled names the running services that nothing would start after a reboot.
 	NotEnabled []string `json:"not_enabled,omitempty"`
 	// MayNotPatch reports that the agent lacks the permission to install packages.
 	MayNotPatch bool `json:"may_not_patch,omitempty"`

@@ -209,6 +209,9 @@ func (r *CreateRolloutRequest) ValidateForm() error {
 	if r.Plan.AtOnce && r.Kind != KindRollback {
 		return Errorf(CodeInvalid, "only a rollback can begin at once").WithHint("leave at_once out")
 	}
+	if r.Plan.Force && r.Kind != KindReboot {
+		return Errorf(CodeInvalid, "only a reboot can be forced").WithHint("leave force out, and afterwards run redflag agents reboot --force")
+	}
 	if err := r.Plan.validateForm(); err != nil {
 		return err
 	}

@@ -16,6 +16,8 @@ type Terms struct {
 	IgnoreWindowsUntil time.Time `json:"ignore_windows_until,omitzero"`
 	// AtOnce means that a rollback begins outside of the windows of the settings. Its reboot waits for them.
 	AtOnce bool `json:"at_once,omitempty"`
+	// Force is that of the Plan.
+	Force bool `json:"force,omitempty"`
 	// Turn means that the change needs the turn of the machine's site, which only a node can give.
 	Turn bool `json:"turn,omitempty"`
 	// Timeout limits the time that the command works. Waiting does not count.

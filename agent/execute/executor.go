@@ -20,6 +20,7 @@ import (
 
 	"redflag/agent/fetch"
 	"redflag/agent/fetch/link"
+	"redflag/agent/host/comeback"
 	"redflag/agent/host/contact"
 	"redflag/agent/host/holds"
 	"redflag/agent/host/versions"
@@ -76,6 +77,7 @@ type Executor struct {
 	machine         func() (api.Machine, error)
 	system          *packages.Machine
 	allowReboot     bool
+	rebootDespite   []comeback.Kind
 	noOverrideHolds bool
 	windows         []api.Window
 	readiness       func() *api.Readiness
@@ -87,6 +89,9 @@ type Executor struct {
 
 	wake     chan struct{} // signalled when there may be a new command
 	scanning sync.Mutex    // held during a scan, so that a change can wait for its end
+
+	deferred  chan struct{} // signalled when a reboot has been deferred
+	deferring sync.Mutex    // held from reading fileDeferral until it is written
 
 	mu          sync.Mutex
 	tasks       []*task       // the oldest first
@@ -121,6 +126,8 @@ type Config struct {
 	Settings func() api.Settings
 	// AllowReboot allows reboot commands and patch sets to restart the machine.
 	AllowReboot bool
+	// RebootDespite lists the kinds of obstacle that defer no reboot of this machine.
+	RebootDespite []comeback.Kind
 	// NoOverrideHolds makes commands wait whenever the machine's owner postpones changes, even if a rollout asks to override
 	// that.
 	NoOverrideHolds bool
@@ -151,6 +158,7 @@ func New(cfg Config) *Executor {
 	}
 	engine := &install.Engine{Store: cfg.Versions, Host: cfg.Host}
 	return &Executor{
+		rebootDespite: cfg.RebootDespite, deferred: make(chan struct{}, 1),
 		fetcher: cfg.Fetcher, link: cfg.Link, network: cfg.Network,
 		journal: cfg.Journal, versions: cfg.Versions, engine: engine, patches: patches.Register(engine),
 		targets: cfg.Targets, images: cfg.Images, onScan: cfg.OnScan, onAnswer: cfg.OnAnswer, onFinish: cfg.OnFinish,
@@ -188,6 +196,7 @@ func (e *Executor) Run(parent context.Context) error {
 			}
 			if first { // a change that was interrupted comes before any scan
 				start(func() error { e.runScheduledWork(ctx); return nil })
+				start(func() error { e.watchDeferral(ctx); return nil })
 			}
 			select {
 			case <-ctx.Done():

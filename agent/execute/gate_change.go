@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"redflag/agent/host/soak"
+	"redflag/agent/host/workloads"
 	"redflag/agent/install"
 	"redflag/api"
 	"redflag/internal/wire/waits"
@@ -20,6 +21,9 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 	first := !t.Irreversible()
 	if step == api.PhaseRebooting {
 		if err := e.reasonToSkipReboot(t); err != nil {
+			return err
+		}
+		if err := e.deferReboot(t, e.comeback().Fatal()); err != nil { // no window and no hook can change this
 			return err
 		}
 	}
@@ -39,6 +43,11 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 	if err := e.runBeforeHooks(ctx, t); err != nil {
 		return err
 	}
+	if step == api.PhaseRebooting {
+		if err := e.decideReboot(ctx, t); err != nil { // after the hooks, which may stop services
+			return err
+		}
+	}
 	if err := e.claimMachine(t); err != nil { // check again, because the steps above take time
 		return err
 	}
@@ -47,9 +56,6 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 	}
 	if held := e.takeLocks(t); held && !e.overridesHolds(t) {
 		return e.postponeChange(t)
-	}
-	if step == api.PhaseRebooting {
-		e.recordServicesNotEnabled(ctx, t)
 	}
 	t.BeganEarly = step != api.PhaseRebooting && (e.beginsAtOnce(t) || e.ignoresWindows(t)) && !e.windowOpen(t) // saved to the journal with the step
 	e.mu.Lock()
@@ -60,6 +66,16 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 	e.cancelKernelRollbacks(t)
 	t.applyEvent(changeBegins)
 	return nil
+}
+
+// runningWorkloads returns the services and containers that were running before a task's next step. It normally uses the record
+// from before the install. If the reboot has had to wait, that record may be outdated, so the function inspects the machine
+// again.
+func (e *Executor) runningWorkloads(ctx context.Context, t *task) *workloads.Record {
+	if recorded := e.patches.WorkloadsBefore(t.Install); recorded != nil && !t.rebootWaits {
+		return recorded
+	}
+	return workloads.Take(ctx, e.system)
 }
 
 // takeLocks takes the locks that keep the machine's applications from starting new work, until freeLocks or the end of the

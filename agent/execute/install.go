@@ -160,6 +160,9 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 				return errWindowClosed
 			}
 			if undo {
+				if err := e.deferReboot(t, e.comeback().Fatal()); err != nil { // nothing else may keep a machine from leaving a bad version
+					return err
+				}
 				e.reportStepToNodes(ctx, t, api.Change{Phase: api.PhaseRebooting})
 				return nil
 			}

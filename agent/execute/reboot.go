@@ -5,8 +5,10 @@ import (
 	"errors"
 	"time"
 
+	"redflag/agent/install"
 	"redflag/agent/journal"
 	"redflag/api"
+	"redflag/internal/wire/failures"
 )
 
 // reboot restarts the machine. The command succeeds when the agent runs again and sees a
@@ -23,9 +25,13 @@ func (e *Executor) reboot(ctx context.Context, t *task) error {
 		}
 		return e.awaitShutdown(ctx, t) // the shutdown that stopped the agent may still be going on
 	}
-	if err := e.beforeChange(ctx, t, api.PhaseRebooting); errors.Is(err, errNoReboot) {
-		return api.Failf(api.ErrorRefused, "this machine does not let RedFlag reboot it; its agent would have to run with --allow-reboot")
-	} else if err != nil {
+	err = e.beforeChange(ctx, t, api.PhaseRebooting)
+	switch why, staysUp := errors.AsType[install.StayUpError](err); {
+	case errors.Is(err, errNoReboot):
+		return api.Failf(api.ErrorRefused, "%s; its agent would have to run with --allow-reboot", failures.RebootNotAllowed)
+	case staysUp:
+		return api.Failf(api.ErrorRefused, "%w", why)
+	case err != nil:
 		return err
 	}
 	e.setPhase(t, api.PhaseRebooting)

@@ -219,8 +219,8 @@ func (e *Executor) finishRepair(t *task, err error) error {
 	return err
 }
 
-// addToRepairOutcome adds two things to the outcome text of an automatic rollback: failures of hooks, and services that the
-// reboot has stopped. An automatic rollback sends no report of its own that could carry these. err is the result after the hooks.
+// addToRepairOutcome adds the failures of hooks to the outcome text of an automatic rollback, which sends no report of its own
+// that could carry them. err is the result after the hooks.
 func (t *task) addToRepairOutcome(err error) {
 	if t.repair == nil {
 		return
@@ -230,9 +230,6 @@ func (t *task) addToRepairOutcome(err error) {
 	}
 	if t.Log != nil && t.Log.Stderr != "" { // Stderr has a hook's failure if the rollback has failed too
 		t.Repair.Outcome += "; " + strings.TrimSpace(t.Log.Stderr)
-	}
-	if t.Log != nil && len(t.Log.EndedServices) > 0 {
-		t.Repair.Outcome += "; its reboot has ended what is not enabled: " + strings.Join(t.Log.EndedServices, ", ")
 	}
 }
 

@@ -104,6 +104,9 @@ func (e *Executor) scanMachine(ctx context.Context, log hclog.Logger) *api.Inven
 	if why := e.patches.RefusedReboot(); why != "" {
 		inv.Reboot = cmp.Or(inv.Reboot, "a patch set needs it") + "; the machine has refused to reboot: " + why
 	}
+	if d := e.reviewDeferral(ctx); d != nil {
+		inv.Reboot = d.describe(inv.Reboot)
+	}
 	return inv
 }
 

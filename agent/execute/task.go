@@ -147,7 +147,6 @@ func (e *Executor) execute(t *task) error {
 		return nil //nolint:nilerr // the agent is stopping, and the journal has the command
 	}
 	err = e.afterChange(t, err)
-	e.reportEndedServices(t)
 	t.addToRepairOutcome(err)
 	e.addPatchResult(t, err)
 	e.reportStillBroken(t, err)

@@ -75,12 +75,12 @@ func readBootID(path string) (string, error) {
 	return strings.TrimSpace(string(b)), nil
 }
 
-// Reboot starts a reboot of the machine, and does not wait for it. An error includes the output of the reboot command, which may
-// name a program that blocks the reboot.
+// Reboot starts a reboot of the machine, and does not wait for it. The caller has decided that the machine may go down. An
+// error includes the output of the reboot command.
 func (h *Host) Reboot(ctx context.Context) error {
 	argv := h.RebootCommand
 	if len(argv) == 0 {
-		argv = systemReboot()
+		argv = h.systemReboot(ctx)
 	}
 	out := &process.Tail{}
 	err := process.Run(ctx, process.Command{Argv: argv, Timeout: time.Minute, Out: out})

@@ -7,15 +7,19 @@ import (
 	"os/exec"
 	"time"
 
+	"redflag/agent/host/comeback"
 	"redflag/agent/host/process"
 	"redflag/agent/host/system"
 )
 
 func systemBootID() (string, error) { return readBootID("/proc/sys/kernel/random/boot_id") }
 
-func systemReboot() []string {
+func (h *Host) systemReboot(ctx context.Context) []string {
 	if _, err := exec.LookPath("systemctl"); err != nil {
 		return []string{"reboot"}
+	}
+	if h.Machine != nil && len(comeback.Inhibiting(ctx, h.Machine.System)) > 0 { // they are overruled, which systemd 257 must be told
+		return []string{"systemctl", "reboot", "--ignore-inhibitors"}
 	}
 	return []string{"systemctl", "reboot"}
 }

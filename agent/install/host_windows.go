@@ -33,7 +33,7 @@ func systemBootID() (string, error) {
 
 // systemReboot returns the command that reboots Windows after a minute's notice to users. With any delay, Windows
 // closes programs by force. The reason code p:4:2 is "Application: Installation (Planned)".
-func systemReboot() []string {
+func (*Host) systemReboot(context.Context) []string {
 	const notice = "RedFlag restarts this machine in one minute to finish an update. Save your work now: programs will be closed without asking."
 	return []string{"shutdown.exe", "/r", "/t", "60", "/d", "p:4:2", "/c", notice}
 }

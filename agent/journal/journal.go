@@ -16,7 +16,6 @@ import (
 
 	"redflag/agent/host/soak"
 	"redflag/agent/host/versions"
-	"redflag/agent/host/workloads"
 	"redflag/agent/install"
 	"redflag/api"
 	"redflag/trust"
@@ -71,8 +70,6 @@ type Entry struct {
 	HookFailure string `json:"hook_failure,omitempty"`
 	// Soak is set before a change that may be followed by a soak.
 	Soak *soak.Record `json:"soak,omitempty"`
-	// NotEnabled is set before a restart that would end services for good.
-	NotEnabled *NotEnabled `json:"not_enabled,omitempty"`
 	// Repair is set for a rollback that the agent has ordered itself.
 	Repair *Repair `json:"repair,omitempty"`
 	// Contact is set before a change that a node must confirm.
@@ -108,13 +105,6 @@ type Leave struct {
 type Reboot struct {
 	BootID string    `json:"boot_id"` // before the reboot
 	At     time.Time `json:"at"`
-}
-
-// NotEnabled has the services and containers that were running in the boot BootID, and that nothing starts after a reboot.
-type NotEnabled struct {
-	*workloads.Record
-
-	BootID string `json:"boot_id"`
 }
 
 // Journal stores commands and reports. Every change is on disk when its method returns.

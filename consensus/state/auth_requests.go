@@ -345,7 +345,7 @@ func (r requested[B]) withNodeDefaults(want, got CreateRollout) CreateRollout {
 		plan.Retries = chosen.Retries
 	}
 	if !r.tx.hasNewRules() { // nodes at Floor do not read these
-		want.Anyway, plan.AtOnce, plan.NoFailures = false, false, false
+		want.Anyway, plan.AtOnce, plan.NoFailures, plan.Force = false, false, false, false
 	}
 	want.Renews = got.Renews && MayRenew(want)
 	plan.Timeout = cmp.Or(plan.Timeout, chosen.Timeout)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"redflag/api"
+	"redflag/internal/wire/failures"
 )
 
 // The maximum stored lengths of the texts of a failure, in bytes. Longer texts are truncated.
@@ -205,6 +206,9 @@ func (t *tx) withReport(c *command, r *api.Report) executionRow {
 		row.State = api.StateKeptBack
 	}
 	t.noteProof(c, &row, r.Log)
+	if t.hasNewRules() && c.rollout.Kind == api.KindReboot && r.State == api.StateFailed && failures.StaysUp(r.Failure) {
+		row.keepBackReboot()
+	}
 	if row.Waited && r.State == api.StateFailed && r.Failure != nil && r.Failure.Class == api.ErrorDeadline {
 		row.State = api.StateTimedOut
 	}
@@ -225,6 +229,15 @@ func (t *tx) withReport(c *command, r *api.Report) executionRow {
 		}
 	}
 	return row
+}
+
+// keepBackReboot records that a machine has decided against a reboot. The machine has neither failed nor proved anything,
+// so another one takes its place in the wave and its turn.
+func (x *executionRow) keepBackReboot() {
+	x.State = api.StateKeptBack
+	x.Evidence.Untried = true
+	x.Evidence.Unchanged = true
+	x.Groups = nil
 }
 
 // sanitizeTransfer returns an agent's transfer statistics in the form in which they are stored. It clamps the file

@@ -83,7 +83,7 @@ func (f *fleet) factsOf(a *api.Agent, r *compliance.Record) *facts {
 	m.comingSet = func() string { return f.coming(ordinal, (*course).installsPatches) }
 	m.lastPoll = func() time.Time { return f.lastPolls()[a.ID] }
 	m.planForUpdates = sync.OnceValue(func() plan { return f.planForUpdates(a, r.Missing) }) // several rules ask
-	m.planForRestart = func() plan { return f.planForRestart(a, ordinal) }
+	m.planForRestart = func() plan { return f.planForRestart(a, ordinal, r.Restart) }
 	for _, e := range f.events {
 		if e.agents.Contains(ordinal) {
 			m.events = append(m.events, e.Event)

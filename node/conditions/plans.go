@@ -9,7 +9,9 @@ import (
 
 	"redflag/api"
 	"redflag/consensus/state"
+	"redflag/internal/wire/failures"
 	"redflag/internal/wire/waits"
+	"redflag/node/events"
 	"redflag/node/patching/compliance"
 )
 
@@ -160,7 +162,10 @@ func (f *fleet) coming(ordinal uint32, fits func(*course) bool) string {
 
 // planForRestart returns the plan for a machine that runs old code. The next patch day is none, because a machine
 // without new updates gets no set.
-func (f *fleet) planForRestart(a *api.Agent, ordinal uint32) plan {
+func (f *fleet) planForRestart(a *api.Agent, ordinal uint32, why string) plan {
+	if failures.WhyDeferred(why) != "" { // a rollout would meet the same obstacle
+		return plan{words: "it waits for a person", next: events.RebootAdvice(a.ID)}
+	}
 	if id := f.coming(ordinal, func(c *course) bool { return c.restarts }); id != "" {
 		return plan{words: "rollout " + id + " can restart it", rollout: id}
 	}

@@ -228,7 +228,9 @@ func lacks(f *facts) (verdict, plan) {
 		return withPlan(f, api.ConditionNeedsUpdates, missingWords(f.Missing), updates), updates
 	}
 	if f.Restart != "" {
-		return withPlan(f, api.ConditionNeedsRestart, f.Restart, restart), restart
+		v := withPlan(f, api.ConditionNeedsRestart, f.Restart, restart)
+		v.hasEvent = f.event(api.EventRebootDeferred) != nil
+		return v, restart
 	}
 	return verdict{}, plan{}
 }

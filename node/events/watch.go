@@ -69,9 +69,9 @@ func (ev *Events) Watch(ctx context.Context) {
 				rec.record(ctx, now, []api.EventKind{api.EventSecurityOverdue}, findOverdue(st, lacking, ev.cfg.Clock()))
 			}
 			found, _ := blind.Get(st.Applied(), now, func() ([]state.Finding, error) {
-				return stillBlind(st, findBlind(st, ev.cfg.Clock()), ev.cfg.Clock()), nil
+				return append(stillBlind(st, findBlind(st, ev.cfg.Clock()), ev.cfg.Clock()), findDeferred(st)...), nil
 			})
-			rec.record(ctx, now, []api.EventKind{api.EventSecurityUnknown}, found)
+			rec.record(ctx, now, []api.EventKind{api.EventSecurityUnknown, api.EventRebootDeferred}, found)
 		}
 		rec.record(ctx, now, []api.EventKind{api.EventNodeLost}, lost.find(st, ev.cfg.Nodes.All(), agents.cutOff, now))
 		if found, err := rollouts.find(st, ev.cfg.Clock()); ev.checked(ctx, err) {

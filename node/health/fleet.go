@@ -77,7 +77,7 @@ func checkAgents(_ *Monitor, v *healthView) Finding {
 }
 
 func checkPatches(_ *Monitor, v *healthView) Finding {
-	kinds := slices.Concat(events.PolicyKinds, []api.EventKind{api.EventSecurityOverdue, api.EventSecurityUnknown})
+	kinds := slices.Concat(events.PolicyKinds, []api.EventKind{api.EventSecurityOverdue, api.EventSecurityUnknown, api.EventRebootDeferred})
 	return checkEvents(v.events, "no scanned machine has overdue security updates", kinds...)
 }
 

@@ -32,7 +32,7 @@ func (g GRUB) Risks() (risks []string) {
 			risks = append(risks, "the kernel "+release+" has failed and is still installed: only /"+dirOwn+" keeps GRUB from booting it")
 		}
 	}
-	if risk := g.passphraseRisk(); risk != "" {
+	if risk := g.Passphrase(); risk != "" {
 		risks = append(risks, risk)
 	}
 	if g.rootForgets() {
@@ -42,6 +42,25 @@ func (g GRUB) Risks() (risks []string) {
 }
 
 func (g GRUB) rootForgets() bool { return forgets(g.mounts()) }
+
+// inMemory matches the arguments of a kernel whose initramfs keeps the changes of the root file system in memory.
+var inMemory = regexp.MustCompile(`(^|\s)(boot=overlay|systemd\.volatile=overlay)($|\s)`)
+
+// Forgets reports whether it is certain that the root file system loses its changes at a reboot, and that a path is on no
+// disk either. An overlay whose upper directory is out of sight is only one of the Risks.
+func (g GRUB) Forgets(path string) bool {
+	mounts := g.mounts()
+	if !g.Boots() || !forgets(mounts) {
+		return false
+	}
+	root := mountOf(mounts, "/")
+	if on := mountOf(mounts, path); on != root && on.kind != "tmpfs" {
+		return false
+	}
+	cmdline, _ := g.sys.Fact("proc/cmdline")
+	upper := valueIn(strings.Split(root.options, ","), "upperdir")
+	return root.kind != "overlay" || inMemory.MatchString(cmdline) || (mountOf(mounts, upper).kind == "tmpfs" && g.sys.Exists(upper))
+}
 
 func (g GRUB) mounts() string {
 	mounts, _ := durable.ReadFile(g.sys.Path("proc/mounts"), maxMounts) // without it nothing is known

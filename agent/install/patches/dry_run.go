@@ -53,6 +53,9 @@ func (p *Installer) DryRun(ctx context.Context, proposal api.Content, unwanted e
 	if err != nil {
 		return nil, err
 	}
+	if p.rootForgets() {
+		return keepAllBack(plan), nil
+	}
 	if job.Set.Upgrade == nil {
 		warnLoaderStays(plan)
 	}

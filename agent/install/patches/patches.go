@@ -146,6 +146,9 @@ func (p *Installer) Stage(ctx context.Context, job *install.Job) error {
 	if err := p.checkUpgradeAllowed(job, manager, work); err != nil {
 		return err
 	}
+	if !job.IsRollback && p.rootForgets() {
+		return refuseOnRootThatForgets(ctx, job, manager, work)
+	}
 	repaired := false
 	work.BeforeRepair = func() error {
 		repaired = true

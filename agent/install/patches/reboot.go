@@ -12,6 +12,7 @@ import (
 	"redflag/api"
 	"redflag/internal/base/durable"
 	"redflag/internal/base/telemetry"
+	"redflag/internal/wire/failures"
 )
 
 const (
@@ -34,7 +35,7 @@ type rebootRecord struct {
 	// ChangedIn is the ID of the boot in which a patch set with the reboot policy "always" last began to install
 	// packages.
 	ChangedIn string `json:"changed_in,omitempty"`
-	// Refused says why the machine refused to reboot during the boot BootID.
+	// Refused says why the machine refused or deferred a reboot during the boot BootID.
 	Refused string `json:"refused,omitempty"`
 	BootID  string `json:"boot_id,omitempty"`
 	// Files is the earlier state of /boot, with which it is compared before a reboot.
@@ -180,8 +181,12 @@ func (p *Installer) PostponeReboot(job *install.Job, why error) {
 	}
 }
 
-// RefusedReboot returns why the machine has refused a patch set's reboot since it last booted, or "" if it has not.
+// RefusedReboot returns why the machine has refused a patch set's reboot since it last booted, or "" if it has not. It
+// leaves out a deferred reboot, whose reasons can end.
 func (p *Installer) RefusedReboot() string {
 	r, _ := p.readRebootRecord(api.PatchesArtifact) // an unreadable file counts as no refusal
+	if failures.WhyDeferred(r.Refused) != "" {
+		return ""
+	}
 	return r.Refused
 }

@@ -1,4 +1,4 @@
-// Package failures has the words in the message of a failure that agents write and others look for.
+// Package failures has the words in the message of a failure or a scan that agents write and others look for.
 //
 // They must never change, because stored commands have these messages.
 package failures
@@ -23,6 +23,25 @@ const (
 	RepairRestored = "that has helped: the machine runs what it ran before"
 	RepairFailed   = "that has not helped: still down"
 )
+
+// A machine that stays up says why: in the failure of a command to reboot, and in api.Inventory.Reboot.
+const (
+	// RebootDeferred is followed by the reasons why the machine would not come back as it is, each with its remedy.
+	RebootDeferred = "the reboot is deferred, because "
+	// RebootNotAllowed begins the failure of a machine whose owner has not allowed reboots.
+	RebootNotAllowed = "this machine does not let RedFlag reboot it"
+)
+
+// StaysUp reports whether a command to reboot has failed only because the machine has decided against the reboot. f may be nil.
+func StaysUp(f *api.Failure) bool {
+	return f != nil && f.Class == api.ErrorRefused && (strings.HasPrefix(f.Message, RebootDeferred) || strings.HasPrefix(f.Message, RebootNotAllowed))
+}
+
+// WhyDeferred returns the reasons for which a message says that a reboot is deferred, or "".
+func WhyDeferred(message string) string {
+	_, reasons, _ := strings.Cut(message, RebootDeferred)
+	return reasons
+}
 
 // FailsCheck reports whether a command has installed a version, and a health check or a service has failed with it.
 func FailsCheck(c *api.Command) bool {

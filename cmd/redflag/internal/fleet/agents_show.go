@@ -141,7 +141,7 @@ func showReadiness(r *api.Readiness, line func(name, value string)) {
 		line("no safety net", reason)
 	}
 	if len(r.NotEnabled) > 0 {
-		line("not enabled", strings.Join(r.NotEnabled, ", ")+"; a reboot ends these services unless you run systemctl enable")
+		line("not enabled", strings.Join(r.NotEnabled, ", ")+"; nothing starts these services after a reboot unless you run systemctl enable")
 	}
 }
 

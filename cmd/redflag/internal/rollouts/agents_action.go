@@ -18,7 +18,7 @@ import (
 func newAgentsAction(cmd *cobra.Command, kind api.Kind) *cobra.Command {
 	req := api.CreateRolloutRequest{Kind: kind}
 	var to []string
-	var watch, yes bool
+	var watch, yes, force bool
 	var plan planFlags
 	cmd.Args = cli.ExactArgs()
 	if kind.NeedsArtifact() {
@@ -32,6 +32,7 @@ func newAgentsAction(cmd *cobra.Command, kind api.Kind) *cobra.Command {
 		if req.Plan, err = plan.plan(); err != nil {
 			return err
 		}
+		req.Plan.Force = force
 		if kind.NeedsArtifact() {
 			req.Artifact = args[0]
 		}
@@ -55,6 +56,7 @@ func newAgentsAction(cmd *cobra.Command, kind api.Kind) *cobra.Command {
 	f.StringVar(&req.ID, "rollout-id", "", rolloutIDHelp)
 	if kind == api.KindReboot {
 		f.BoolVar(&yes, "yes", false, yesRebootHelp)
+		f.BoolVar(&force, "force", false, "reboot even if a disk will ask for a passphrase, nothing will start a service again, or a program inhibits the shutdown")
 	}
 	plan.add(cmd)
 	return cmd
@@ -104,7 +106,10 @@ Only agents that run with --allow-reboot obey, in their own maintenance window a
 while no process holds the package manager's lock. A command reboots a machine at most
 once, and succeeds when the agent polls after the next boot. As in any rollout, a canary
 goes first, and at most half of a site is down at a time. The command asks before several
-machines reboot.`,
+machines reboot.
+
+A machine that would not come back as it is stays up, and says why; --force overrules that.
+Such a machine counts as kept back, as does one that may not reboot, and holds up no other.`,
 		Example: `  redflag agents reboot --to label:role=till --gate power --watch`,
 	}, api.KindReboot)
 }
