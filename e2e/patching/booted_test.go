@@ -33,12 +33,11 @@ var units = map[string]string{
 func TestPatchDayOnABootedMachine(t *testing.T) {
 	t.Parallel()
 	tier.Programs(t, "systemctl", "systemd-inhibit", "dbus-daemon", "docker")
-	// Before version 257, systemd applies inhibitors to root only if asked to.
-	r := harness.BootPrivateRoot(t, harness.AgentPackage(t, harness.Binary(t), "1.0"), "allow-reboot: true", "reboot-command: systemctl reboot --check-inhibitors=yes")
+	r := harness.BootPrivateRoot(t, harness.AgentPackage(t, harness.Binary(t), "1.0"), "allow-reboot: true")
 	for name, content := range units {
 		r.Write("/etc/systemd/system/"+name, content+"\n", 0o644)
 	}
-	r.Must(`systemctl enable web engine at-every-boot && systemctl start web engine.socket engine crashing idle.socket idle docker.socket dbus.socket systemd-logind &&
+	r.Must(`systemctl enable redflag-agent web engine at-every-boot && systemctl start web engine.socket engine crashing idle.socket idle docker.socket dbus.socket systemd-logind &&
 systemd-run systemd-inhibit --what=shutdown --who=backup --why=copying sleep 1d`)
 	s := harness.NewPatchSource(t, r)
 	s.Release("1.0", harness.Deb{Name: "web"})
@@ -52,7 +51,7 @@ systemd-run systemd-inhibit --what=shutdown --who=backup --why=copying sleep 1d`
 		s.Approve(version, append(flags, "--to", "agent:"+r.Agent, "--rehearse-within", "0s")...)
 	}
 
-	t.Log("what says nothing about the set fails nothing, and an inhibitor leaves the reboot pending")
+	t.Log("what says nothing about the set fails nothing, and only real obstacles defer the reboot")
 	approve("2031.1", "systemctl stop idle; systemctl start once network-wait-online at-every-boot; touch /run/reboot-required", "--step-timeout", "1h")
 	r.Eventually("the inhibitor holds", func() bool { return strings.Contains(r.Must("systemd-inhibit --list"), "backup") })
 	watched := r.Run("rollout", "create", "2031.1", "--to", "agent:"+r.Agent, "--no-retry", "--watch")
@@ -60,7 +59,7 @@ systemd-run systemd-inhibit --what=shutdown --who=backup --why=copying sleep 1d`
 	require.Equal(t, "2031.1 install ok installed", r.Dpkg("web"))
 	var agent api.Agent
 	r.RunJSON(&agent, "agents", "show", r.Agent)
-	require.Contains(t, agent.Inventory.Reboot, `the machine has refused to reboot: Operation inhibited by "backup"`)
+	require.Regexp(t, `deferred, because crashing.service is running[^(]*\([^)]*\), and "backup" inhibits a shutdown: "copying" \([^)]*\)$`, agent.Inventory.Reboot)
 	dir := t.TempDir()
 	r.Run("report", "--dir", dir, "--select", "agent:"+r.Agent)
 	require.Contains(t, r.Mesh.Sh("cat "+dir+"/*.csv"), "\nrestart,"+r.Agent+",eu,")

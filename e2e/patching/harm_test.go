@@ -3,8 +3,6 @@
 package patching
 
 import (
-	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -32,7 +30,8 @@ type situation struct {
 var situations = []situation{
 	{name: "the container runtime leaves all containers stopped", harm: runtimeStopsContainers},
 	{name: "the clean-up finds the serving PHP unneeded", harm: cleanUpMeetsServingPHP},
-	{name: "the reboot ends a service that is not enabled", harm: rebootEndsService},
+	{name: "a reboot would end a service that is not enabled", harm: rebootWouldEndService},
+	{name: "a reboot would wait for a passphrase", harm: rebootWouldAskForPassphrase},
 	{name: "a service dies in the soak, after the window has closed", harm: serviceDiesInTheSoak},
 	{name: "a person stops a service in the soak", harm: serviceIsStoppedInTheSoak},
 	{name: "a service dies, and its old version is lost", harm: oldVersionIsLost},
@@ -144,7 +143,7 @@ func passesWith(t *testing.T, all []situation) {
 	run(func(c situation) string { return c.afterSoak })
 	s.canary.Scan() // by now the agent has had its say
 	require.Equal(t, "2.0", version(s.canary, "app"))
-	require.NotRegexp(t, "rollout_|services_ended", s.Run("events", "--json"))
+	require.NotRegexp(t, "rollout_|reboot_deferred", s.Run("events", "--json"))
 	for _, c := range all {
 		out, err := s.canary.Sh(c.happened)
 		assert.NoError(t, err, "%s: %s", c.name, out)
@@ -197,29 +196,6 @@ func cleanUpMeetsServingPHP(t *testing.T) {
 	require.True(t, isActive(s.canary, "php8.3-fpm"))
 	require.Equal(t, "php8.3-common php8.3-fpm php8.3-worker", s.canary.Must("echo $(dpkg --get-selections 'php8.3*' | grep -v deinstall | cut -f1)"))
 	require.Regexp(t, "because they are in use: .*php8.3-fpm", s.command().Log.Stdout)
-}
-
-func rebootEndsService(t *testing.T) {
-	t.Helper()
-	s := newShop(t)
-	s.have("app", daemon("app", "exec sleep 1d"))
-	s.canary.Must(addUnit("vault", "ExecStart=/bin/sleep 1d") + "systemctl start vault")
-	s.offer(daemon("app", "exec sleep 1d"))
-	preview := s.rollOut("1s", "--reboot", "always")
-	require.Contains(t, preview, "on canary: vault.service is running but not enabled, so a reboot ends it; on the machine: systemctl enable vault.service")
-	require.NotContains(t, preview, "app.service")
-	s.await("the command ends", func(r *api.Rollout) bool { return r.Unfinished() == 0 })
-	var open []api.FleetEvent
-	s.RunJSON(&open, "events")
-	i := slices.IndexFunc(open, func(e api.FleetEvent) bool { return e.Kind == api.EventServicesEnded })
-	require.GreaterOrEqual(t, i, 0, "the report itself opens the event: %s", s.Run("commands", "show", s.rollout.ID+":canary"))
-	event := open[i]
-	require.Equal(t, "canary: a reboot has ended what was running but is not enabled (vault.service)", event.Summary)
-	require.Contains(t, event.Advice, "systemctl enable --now vault.service")
-	s.awaitEnd(api.RolloutDone)
-	require.False(t, isActive(s.canary, "vault"), "a cluster manager may own it")
-	require.Equal(t, "2.0", version(s.canary, "app"))
-	s.Run(strings.Fields(event.Advice[strings.LastIndex(event.Advice, "events resolve"):])...)
 }
 
 // kernel returns Debian's pair of packages for a kernel.

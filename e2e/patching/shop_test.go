@@ -63,7 +63,7 @@ func (s *shop) boot(name string) *harness.PrivateRoot {
 	r := harness.BootPrivateRootOf(s.Mesh, systemdtest.Config{Name: name, Network: "/run/netns/" + host.NS, Containers: true}, s.agentDeb,
 		"allow-reboot: true", "boot-id-file: /boot-id", "reboot-command: systemd-run --property=IgnoreOnIsolate=yes /reboot")
 	r.Write("/reboot", rebootBySystemd, 0o755)
-	r.Must("rm -rf /boot/* /usr/sbin/policy-rc.d /usr/local/bin/podman; echo 1 >/boot-id")
+	r.Must("rm -rf /boot/* /usr/sbin/policy-rc.d /usr/local/bin/podman; echo 1 >/boot-id; systemctl enable redflag-agent")
 	s.machines = append(s.machines, r)
 	return r
 }

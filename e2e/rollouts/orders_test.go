@@ -55,7 +55,7 @@ func TestOrders(t *testing.T) {
 	require.Contains(t, errOut, "Reboot 2 machines?")
 	require.Contains(t, errOut, "pass --yes")
 	r = order(harness.AllAtOnce("reboot", "--to", "all", "--no-retry", "--yes")...)
-	require.Contains(t, ends(r, "a2", "failed").Failure.Message, "--allow-reboot")
+	require.Contains(t, ends(r, "a2", "kept_back").Failure.Message, "--allow-reboot")
 	m.Eventually("the machine is asked", func() bool { b, _ := os.ReadFile(asked); return len(b) > 0 })
 	a1.Kill()
 	require.NoError(t, os.WriteFile(bootID, []byte("two"), 0o600))

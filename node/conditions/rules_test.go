@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"redflag/api"
+	"redflag/internal/wire/failures"
 	"redflag/node/patching/compliance"
 	"redflag/node/replica/replicatest"
 )
@@ -62,6 +63,10 @@ func TestRules(t *testing.T) {
 		"patch day does not excuse old code": {
 			record: with(func(r *compliance.Record) { r.Restart = "ssh.service" }), policies: []api.PolicyStatus{monthly},
 			code: api.ConditionNeedsRestart, cause: "no restart is planned",
+		},
+		"a deferred reboot needs a person": {
+			record: compliance.Record{Restart: "a new kernel; " + failures.RebootDeferred + "a disk asks"}, policies: []api.PolicyStatus{monthly},
+			code: api.ConditionNeedsRestart, cause: "because a disk asks; it waits for a person",
 		},
 		"patch day does not excuse old lists": {record: with(func(r *compliance.Record) { r.Doubt = oldLists }), policies: []api.PolicyStatus{monthly}, code: api.ConditionUnknown, cause: "404"},
 		"patch day does not excuse the limit": {record: with(func(r *compliance.Record) { r.Overdue = true }), policies: []api.PolicyStatus{monthly}, code: api.ConditionOverdue},
