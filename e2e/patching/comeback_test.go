@@ -74,7 +74,7 @@ func rebootWouldAskForPassphrase(t *testing.T) {
 	s := newShop(t)
 	other := s.boot("other")
 	s.canary.Must("rm -f /.dockerenv /run/systemd/container; echo 'root UUID=1 none luks' >/etc/crypttab")
-	s.have("app", harness.Deb{Name: "app"})
+	s.have("app", daemon("app", "exec sleep 1d"))
 	s.orderReboot("all")
 	s.awaitEnd(api.RolloutDone)
 	s.canary.WantState("kept_back", s.command())
@@ -92,6 +92,7 @@ func TestInhibitor(t *testing.T) {
 	t.Parallel()
 	tier.Programs(t, "systemd-inhibit", "busctl", "dbus-daemon")
 	s := newShop(t)
+	s.have("app", daemon("app", "exec sleep 1d"))
 	inhibit := func(unit, flags string) {
 		s.canary.Must("systemd-run --unit=" + unit + " systemd-inhibit --who=" + unit + " " + flags + " sleep 1d")
 		s.Eventually("the inhibitor holds", func() bool { return strings.Contains(s.canary.Must("systemd-inhibit --list"), unit) })

@@ -29,7 +29,7 @@ type shop struct {
 	rollout  harness.Rollout
 }
 
-// rebootBySystemd ends all that is not enabled, and "boots" the newest kernel.
+// rebootBySystemd ends all that is not enabled, and "boots" the newest kernel. Without an enabled service, it ends itself too.
 const rebootBySystemd = `#!/bin/sh
 systemctl stop redflag-agent
 cat /proc/sys/kernel/random/uuid >/boot-id

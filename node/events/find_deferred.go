@@ -29,8 +29,14 @@ func withObstacle(st *state.Machine, e *api.FleetEvent, words wording) wording {
 	if e.State == api.EventResolved || len(e.Agents) == 0 {
 		return words
 	}
-	if inv, ok := st.Inventory(e.Agents[0]); ok && failures.WhyDeferred(inv.Reboot) != "" {
-		words.summary += "; on " + e.Agents[0] + ", " + failures.RebootDeferred + text.OneLine(failures.WhyDeferred(inv.Reboot))
+	inv, ok := st.Inventory(e.Agents[0])
+	if !ok || failures.WhyDeferred(inv.Reboot) == "" {
+		return words
 	}
+	because := ", because " // no semicolon, at which a headline would end
+	if len(e.Agents) > 1 {
+		because = ", " + e.Agents[0] + " because "
+	}
+	words.summary += because + text.OneLine(failures.WhyDeferred(inv.Reboot))
 	return words
 }

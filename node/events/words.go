@@ -49,7 +49,7 @@ var regionWords = map[api.EventKind]wording{
 	},
 	api.EventAgentsWithdrawn: {"{machines} still {has} a version that was withdrawn by a rollback", "see why the rollback has not worked: redflag commands --agent {first}"},
 	api.EventAgentsHeld:      {"{machines} {is} held by a person or a program there, so that an update cannot begin", "see who holds it: redflag agents show {first}"},
-	api.EventRebootDeferred:  {"{machines} {has} to be restarted by a person", RebootAdvice("{first}")},
+	api.EventRebootDeferred:  {"{machines} {has} deferred a reboot", RebootAdvice("{first}")},
 	api.EventSecurityOverdue: {"{machines} {has} overdue security updates, the oldest missing since {day}", "see which, and how to install them: redflag agents show {first}"},
 	api.EventSecurityUnknown: {"{machines} cannot see all security updates ({cause})", "see why: redflag agents show {first}"},
 }

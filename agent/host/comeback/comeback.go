@@ -82,7 +82,7 @@ type Check struct {
 func (c Check) Fatal() Obstacles {
 	var all Obstacles
 	if reason := boot.Of(c.System).Passphrase(); reason != "" {
-		all = append(all, Obstacle{Passphrase, reason, "reboot it where somebody can type that, or let a TPM unlock the disk; " +
+		all = append(all, Obstacle{Passphrase, reason, "reboot it where somebody can type that, let a TPM unlock the disk, or, " +
 			"if you unlock it from afar, add reboot-despite: [passphrase] to its agent.yaml"})
 	}
 	return c.withoutAccepted(all)
