@@ -10,7 +10,6 @@ import (
 
 	"redflag/agent/host/comeback"
 	"redflag/api"
-	"redflag/internal/base/backoff"
 	"redflag/internal/base/durable"
 	"redflag/internal/base/telemetry"
 	"redflag/internal/wire/failures"
@@ -20,10 +19,9 @@ const (
 	// fileDeferral is in the data directory while the machine owes a reboot that it has deferred.
 	fileDeferral = "deferred-reboot.json"
 	maxDeferral  = 1 << 20 // bytes
-	// While a deferral has obstacles, the agent looks for signs of a change after each deferralPause. Without a sign, it
-	// looks for the obstacles after each deferralReview.
-	deferralPause  = 10 * time.Second
-	deferralReview = 10 * time.Minute
+	// The agent looks whether the obstacles have gone after pauses that grow from firstReview to slowestReview.
+	firstReview   = 5 * time.Second
+	slowestReview = 2 * time.Minute
 )
 
 // deferral is a reboot that the machine has left out. It ends with the next boot.
@@ -109,21 +107,20 @@ func (e *Executor) reviewDeferral(ctx context.Context) *deferral {
 // watchDeferral asks for a scan when an obstacle has gone or the machine has rebooted, so that no view keeps showing the
 // obstacle. It works until ctx ends.
 func (e *Executor) watchDeferral(ctx context.Context) {
+	pause := firstReview
 	for ctx.Err() == nil {
-		changed := e.comeback().Changed()
 		before := e.readDeferral()
 		now := e.reviewDeferral(ctx)
 		if before != nil && (now == nil || len(now.Obstacles) < len(before.Obstacles)) {
 			e.ScanSoon()
 		}
-		if now == nil || len(now.Obstacles) == 0 {
-			sleep(ctx, e.deferred, time.Time{})
-			continue
+		var again time.Time
+		if now != nil && len(now.Obstacles) > 0 {
+			again = time.Now().Add(pause)
+			pause = min(2*pause, slowestReview)
+		} else {
+			pause = firstReview
 		}
-		for end := time.Now().Add(deferralReview); time.Now().Before(end) && changed.Equal(e.comeback().Changed()); {
-			if !backoff.Sleep(ctx, deferralPause) {
-				return
-			}
-		}
+		sleep(ctx, e.deferred, again)
 	}
 }

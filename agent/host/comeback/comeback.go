@@ -7,7 +7,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"time"
 
 	"redflag/agent/host/boot"
 	"redflag/agent/host/system"
@@ -102,9 +101,4 @@ func (c Check) All(ctx context.Context) Obstacles {
 
 func (c Check) withoutAccepted(all Obstacles) Obstacles {
 	return slices.DeleteFunc(all, func(o Obstacle) bool { return slices.Contains(c.Despite, o.Kind) })
-}
-
-// Changed returns a time that changes with most events that end an obstacle. It only looks at files.
-func (c Check) Changed() time.Time {
-	return slices.MaxFunc([]time.Time{c.System.UnitsChanged(), c.System.Changed("etc/crypttab"), c.System.Changed(dirInhibitors)}, time.Time.Compare)
 }
