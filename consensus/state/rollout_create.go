@@ -48,7 +48,7 @@ type CreateRollout struct {
 }
 
 func (e CreateRollout) level() int {
-	if e.OnlySelected || e.Anyway || e.Defaults || e.plan().AtOnce || e.plan().NoFailures {
+	if e.OnlySelected || e.Anyway || e.Defaults || e.plan().AtOnce || e.plan().NoFailures || e.plan().Force {
 		return Level
 	}
 	return Floor

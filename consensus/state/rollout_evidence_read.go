@@ -49,7 +49,7 @@ func (m *Machine) AddCommandTerms(c *api.Command, site Site) {
 		c.Announce = api.AnnounceAsk
 	}
 	c.Terms = &api.Terms{
-		Gates: plan.Gates, FetchAhead: plan.FetchAhead, FetchWindows: api.FormatWindows(plan.FetchWindows), Urgent: plan.Urgent,
+		Gates: plan.Gates, FetchAhead: plan.FetchAhead, FetchWindows: api.FormatWindows(plan.FetchWindows), Urgent: plan.Urgent, Force: plan.Force,
 		Turn: takesTurns, Timeout: api.Duration(plan.CommandTimeout()), Soak: plan.Soak, End: a.row.latestDeadline(),
 		AloneUntil:         slices.MinFunc([]time.Time{c.Deadline, a.row.ExpiresAt}, time.Time.Compare),
 		IgnoreWindowsUntil: a.row.planWithOverrideEnd().IgnoreWindowsUntil,
