@@ -92,8 +92,28 @@ func TestScriptWithABootPartitionMicrocodeAndAPassword(t *testing.T) {
 	m.try()
 	script := m.files()[fileScript]
 	require.Contains(t, script, "initrd\t/intel-ucode.img /grub/redflag/initrd.img-"+older)
-	require.Contains(t, script, timer+" -- single")
+	require.Contains(t, script, timer+" rd.timeout=240 -- single")
 	require.Equal(t, 2, strings.Count(script, "--unrestricted"))
+}
+
+func TestTrialLimitsTheWaitForTheRootDisk(t *testing.T) {
+	const usual = " rd.timeout=240"
+	for name, tc := range map[string]struct{ arguments, crypttab, want string }{
+		"plain":                 {want: usual},
+		"own limit":             {arguments: "rd.timeout=900"},
+		"own lack of a limit":   {arguments: "rd.timeout=900 rd.timeout=0", want: usual},
+		"slow disks":            {arguments: "rd.retry=600", want: " rd.timeout=660"},
+		"passphrase":            {crypttab: "root /dev/sda2 none luks"},
+		"passphrase for data":   {crypttab: "data /dev/sdb1 none luks", want: usual},
+		"TPM, which may refuse": {crypttab: "root /dev/sda2 none tpm2-device=auto", want: usual},
+	} {
+		m := newMachine(t, " quiet", " "+tc.arguments)
+		m.write("usr/bin/dracut", "")
+		m.write("etc/crypttab", tc.crypttab)
+		m.write("proc/mounts", "/dev/mapper/root / ext4 rw 0 0\n/dev/mapper/data /srv ext4 rw 0 0\n")
+		m.try()
+		require.Contains(t, m.files()[fileScript], "rd.shell=0 rd.emergency=reboot systemd.wants="+timer+tc.want+"\n", name)
+	}
 }
 
 func TestOnlyTheAdministratorsDefaultIsTried(t *testing.T) {
@@ -320,7 +340,7 @@ func FuzzMenu(f *testing.F) {
 		if e.release() == "" {
 			return
 		}
-		require.Len(t, parseMenu(trialScript(e, e)).entries, 2)
+		require.Len(t, parseMenu(trialScript(e, e, false)).entries, 2)
 		for _, name := range e.files() {
 			require.True(t, filepath.IsLocal(name), name)
 		}

@@ -3,6 +3,7 @@ package boot
 import (
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -58,9 +59,28 @@ func choosePrevious(then string, images ...string) string {
 	return fmt.Sprintf("if [ %s ]; then\n  set default=redflag-previous\n%sfi\n", strings.Join(conditions, " -a "), then)
 }
 
+// diskLimit returns the argument that makes dracut give up on a disk. Without it, dracut's systemd waits for ever, unless
+// the initramfs happens to have the loop that rd.retry limits. That loop starts a degraded RAID only near its end, so
+// the limit must be longer. A limit that the administrator has set stands.
+func diskLimit(e entry) string {
+	const defaultRetry, margin = 180, 60 // seconds
+	arguments := slices.Concat(e.arguments("linux")...)
+	slices.Reverse(arguments) // the last value counts
+	if own := valueIn(arguments, "rd.timeout"); own != "" && own != "0" && own != "infinity" {
+		return ""
+	}
+	retry, _ := strconv.Atoi(valueIn(arguments, "rd.retry")) // usually there is none
+	return fmt.Sprintf(" rd.timeout=%d", max(retry, defaultRetry)+margin)
+}
+
 // trialScript is holdScript with one boot of next. GRUB gets past "boot" only if it cannot load that kernel.
-func trialScript(previous, next entry) string {
-	return next.define("trial", next.with(trialArguments)+"  boot\n  reboot\n") + holdScript(previous, chooseTrial)
+// If a person has to unlock the root disk, dracut gets no limit, which would also end the wait for that person.
+func trialScript(previous, next entry, attended bool) string {
+	arguments := trialArguments
+	if !attended {
+		arguments += diskLimit(next)
+	}
+	return next.define("trial", next.with(arguments)+"  boot\n  reboot\n") + holdScript(previous, chooseTrial)
 }
 
 func (e entry) define(name, commands string) string {

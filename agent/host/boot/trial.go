@@ -117,7 +117,14 @@ func (g GRUB) Try(ctx context.Context, within time.Duration) (string, error) {
 	if err := durable.WriteFile(g.sys.Path(fileBlock), []byte(dueBlock()), 0o600); err != nil {
 		return "", err
 	}
-	return next.release(), g.setScript(ctx, trialScript(h.Previous, next))
+	return next.release(), g.setScript(ctx, trialScript(h.Previous, next, g.initramfsAsks()))
+}
+
+// initramfsAsks reports whether a boot waits for a passphrase, and may do so before it has the root file system.
+func (g GRUB) initramfsAsks() bool {
+	crypttab, _ := g.sys.Fact("etc/crypttab") // most machines have none
+	isEarly := func(d encryptedDisk) bool { return d.opensInInitramfs(g.mounts()) }
+	return g.passphraseRisk() != "" && slices.ContainsFunc(parseCrypttab(crypttab), isEarly)
 }
 
 // Due reports whether GRUB has yet to make the boot that Try has asked for.
