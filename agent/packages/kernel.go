@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"redflag/agent/host/boot"
 	"redflag/internal/distro/kernelname"
@@ -62,15 +61,7 @@ func (m *Machine) HasOlderKernel() bool {
 }
 
 // kernels returns the releases of the kernels in /boot.
-func (m *Machine) kernels() (releases []string) {
-	for _, prefix := range boot.ImagePrefixes {
-		images, _ := filepath.Glob(m.Path("boot", prefix+"*")) // the pattern is valid
-		for _, image := range images {
-			releases = append(releases, strings.TrimPrefix(filepath.Base(image), prefix))
-		}
-	}
-	return releases
-}
+func (m *Machine) kernels() []string { return boot.Releases(m.System) }
 
 // nextKernel returns the kernel that the machine should run. The running one is missing in a container, and where an
 // upgrade deletes it, as on Armbian. An image that was built in a container may still claim to be one, so it counts

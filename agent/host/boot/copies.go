@@ -48,9 +48,7 @@ func (e entry) copies() []string {
 func (g GRUB) hasRoomToCopy(e entry) bool {
 	free, _, err := durable.DiskSpace(g.sys.Path("boot"))
 	for _, name := range e.files() {
-		if info, err := os.Stat(g.sys.Path("boot", name)); err == nil {
-			free -= 3 * info.Size()
-		}
+		free -= 3 * sizeOf(g.sys.Path("boot", name))
 	}
 	return err == nil && free > 0
 }
@@ -60,6 +58,18 @@ func (g GRUB) copyFile(from, to string) error {
 	if sameContent(from, to) && !sameFile(from, to) { // a stored hold may consist of links
 		return nil
 	}
+	temporary := g.sys.Path(dirOwn, "copy")
+	if err := os.RemoveAll(temporary); err != nil {
+		return err
+	}
+	if err := writeCopy(from, temporary); err != nil {
+		return errors.Join(err, os.RemoveAll(temporary))
+	}
+	return durable.Rename(temporary, to)
+}
+
+// writeCopy writes a file to the disk. After a power cut, to may be incomplete.
+func writeCopy(from, to string) error {
 	source, err := os.Open(from)
 	if err != nil {
 		return err
@@ -69,18 +79,10 @@ func (g GRUB) copyFile(from, to string) error {
 	if err != nil {
 		return err
 	}
-	temporary := g.sys.Path(dirOwn, "copy")
-	if err := os.RemoveAll(temporary); err != nil {
-		return err
-	}
-	err = durable.WriteSynced(temporary, info.Mode().Perm(), func(w io.Writer) error {
+	return durable.WriteSynced(to, info.Mode().Perm(), func(w io.Writer) error {
 		_, err := io.Copy(w, source)
 		return err
 	})
-	if err != nil {
-		return errors.Join(err, os.RemoveAll(temporary))
-	}
-	return durable.Rename(temporary, to)
 }
 
 // replaced reports whether a file in /boot has another content than at Hold.
@@ -88,7 +90,19 @@ func (g GRUB) replaced(name string) bool {
 	return !sameContent(g.sys.Path("boot", name), g.sys.Path(dirOwn, name))
 }
 
+// sizeOf returns the bytes of a file, and 0 for a missing one.
+func sizeOf(path string) int64 {
+	info, err := os.Stat(path)
+	if err != nil {
+		return 0
+	}
+	return info.Size()
+}
+
 func sameContent(a, b string) bool {
+	if sizeOf(a) != sizeOf(b) {
+		return false
+	}
 	first, firstErr := versions.HashFile(a)
 	second, secondErr := versions.HashFile(b)
 	return firstErr == nil && secondErr == nil && first == second

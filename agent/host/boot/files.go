@@ -3,13 +3,14 @@ package boot
 import (
 	"os"
 	"path/filepath"
+	"strings"
 
 	"redflag/agent/host/system"
 	"redflag/internal/base/durable"
 )
 
-// ImagePrefixes are what distributions put before the release in the name of a kernel's image.
-var ImagePrefixes = []string{"vmlinuz-", "vmlinux-", "Image-"}
+// imagePrefixes are what distributions put before the release in the name of a kernel's image.
+var imagePrefixes = []string{"vmlinuz-", "vmlinux-", "Image-"}
 
 const (
 	// block is the difference in bytes below which sizes prove nothing.
@@ -24,6 +25,17 @@ type Kernel struct {
 
 	sys *system.System
 	dir string
+}
+
+// Releases returns the releases of the kernels in /boot.
+func Releases(s *system.System) (releases []string) {
+	for _, prefix := range imagePrefixes {
+		images, _ := filepath.Glob(s.Path("boot", prefix+"*")) // the pattern is valid
+		for _, image := range images {
+			releases = append(releases, strings.TrimPrefix(filepath.Base(image), prefix))
+		}
+	}
+	return releases
 }
 
 // Installed returns the files that /boot has of a kernel.
@@ -59,7 +71,7 @@ func (k Kernel) find(names ...string) (path string, size int64) {
 
 func (k Kernel) image() (path string, size int64) {
 	var names []string
-	for _, prefix := range ImagePrefixes {
+	for _, prefix := range imagePrefixes {
 		names = append(names, prefix+k.Release)
 	}
 	return k.find(names...)
@@ -85,7 +97,7 @@ func (k Kernel) Sizes() (s Sizes) {
 // Damage says why the kernel evidently cannot boot, or "". working are the sizes of a kernel that has booted on this
 // machine. A file that it lacked is not expected.
 func (k Kernel) Damage(working Sizes) string {
-	if k.Release == "" || k.isUnified() {
+	if k.Release == "" || len(k.unifiedImages()) > 0 {
 		return ""
 	}
 	switch path, size := k.image(); {
@@ -107,14 +119,13 @@ func (k Kernel) Damage(working Sizes) string {
 	return ""
 }
 
-// isUnified reports whether the kernel is in one file with its initramfs.
-func (k Kernel) isUnified() bool {
-	for _, partition := range []string{"boot", "boot/efi", "efi"} {
-		if found, _ := filepath.Glob(k.sys.Path(partition, "EFI/Linux", "*"+k.Release+"*.efi")); len(found) > 0 { // an invalid pattern finds none
-			return true
-		}
+// unifiedImages returns the files that have the kernel together with its initramfs.
+func (k Kernel) unifiedImages() (all []string) {
+	for _, partition := range partitions {
+		found, _ := filepath.Glob(k.sys.Path(partition, "EFI/Linux", "*"+k.Release+"*.efi")) // an invalid pattern finds none
+		all = append(all, found...)
 	}
-	return false
+	return all
 }
 
 // imageIsCut also knows the original from which a script of Red Hat's packages copies the image.

@@ -188,6 +188,7 @@ func (p *Installer) widenRollbackIfUnbootable(ctx context.Context, job *install.
 // CheckOldKernel returns an error if the kernel into which a rollback would reboot
 // is damaged. The reboot is then skipped, and the running kernel stays the default.
 func (p *Installer) CheckOldKernel(ctx context.Context, job *install.Job) error {
+	p.repairFirmware(job)
 	next := p.defaultKernel()
 	if job.Trial.Previous != "" {
 		next = p.grub().Held(job.Trial.Previous)

@@ -167,5 +167,9 @@ func (p *Installer) removeBrokenNewPackages(ctx context.Context, job *install.Jo
 	if slices.ContainsFunc(left, func(c api.PackageChange) bool { return c.Installed != "" }) {
 		return cause // an upgraded package is unfinished too, and may depend on the new ones
 	}
-	return p.run(ctx, job, manager.Remove(left, job.StepTimeout()))
+	var removals []api.PackageChange
+	for _, c := range left {
+		removals = append(removals, patchset.Inverse(c).PackageChange)
+	}
+	return p.keepingBootable(removals, func() error { return p.run(ctx, job, manager.Remove(left, job.StepTimeout())) })
 }

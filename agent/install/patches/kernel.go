@@ -62,7 +62,7 @@ func (p *Installer) whyKernelStays(job *install.Job) string {
 			return err.Error()
 		}
 	}
-	return ""
+	return p.whyLoaderNeeds(kernelname.Parse(m.RunningKernel()).Version)
 }
 
 // removesRunningKernel reports whether a rollback step removes a package of the running kernel. It looks at the package name,
@@ -74,11 +74,16 @@ func (p *Installer) removesRunningKernel(u patchset.Undo) bool {
 
 // withoutNeededKernels returns the rollback steps in todo, minus the steps that would remove a kernel that must stay. The running
 // kernel stays if the machine cannot switch to another kernel yet. A kernel also stays if one of its packages is in foreign, the
-// list of packages that somebody else has changed.
+// list of packages that somebody else has changed, or if the boot loader would still boot it.
 func (p *Installer) withoutNeededKernels(job *install.Job, todo []patchset.Undo, foreign []api.PackageChange) []patchset.Undo {
 	stays := map[string]bool{}
 	for _, c := range foreign {
 		stays[kernelname.VersionOf(c.Name)] = true
+	}
+	for _, u := range todo {
+		if version := kernelname.VersionOf(u.Name); u.Version == "" && kernelname.IsImage(u.Name) && p.whyLoaderNeeds(version) != "" {
+			stays[version] = true
+		}
 	}
 	if p.mustRebootToOldKernel(job) || p.whyKernelStays(job) != "" {
 		stays[kernelname.Parse(p.host.Machine.RunningKernel()).Version] = true
@@ -190,7 +195,10 @@ func (p *Installer) checkKernelRolledBack(ctx context.Context, job *install.Job,
 func (p *Installer) checkNewKernelsRemoved(ctx context.Context, job *install.Job) error {
 	set, before := setAndOldVersions(job)
 	m, ok := p.host.Machine.Patcher().(packages.DpkgUser)
-	if !ok || set == nil || before == nil {
+	if !ok {
+		return p.checkLoaderNeedsNoKernelRPM(ctx, job)
+	}
+	if set == nil || before == nil {
 		return nil
 	}
 	undo, err := p.readUndo(job, set, before)
@@ -203,7 +211,8 @@ func (p *Installer) checkNewKernelsRemoved(ctx context.Context, job *install.Job
 	installed, err := m.Database().Packages(ctx)
 	for _, x := range installed {
 		if x.Status.Complete() && slices.ContainsFunc(undo, func(u patchset.Undo) bool { return u.Name == x.Name }) {
-			return api.Failf(api.ErrorBoot, "the kernel %s of the patch set stays installed, because %s", x.Name, kernelInUse)
+			why := cmp.Or(p.whyLoaderNeeds(kernelname.VersionOf(x.Name)), kernelInUse)
+			return api.Failf(api.ErrorBoot, "the kernel %s of the patch set stays installed, because %s", x.Name, why)
 		}
 	}
 	return err

@@ -308,9 +308,13 @@ func (p *Installer) runRollback(ctx context.Context, job *install.Job, manager p
 	if err != nil {
 		return err
 	}
+	plan, err := work.Plan()
+	if err != nil {
+		return err
+	}
 	stopped, cancel := transaction.UntilStop(ctx, job.Stop)
 	defer cancel()
-	err = transaction.Run(stopped, p.transactionDir(job), command, out)
+	err = p.keepingBootable(plan.Changes, func() error { return transaction.Run(stopped, p.transactionDir(job), command, out) })
 	if err != nil && !errors.Is(err, transaction.ErrDetached) {
 		err = fmt.Errorf("%w: %s", err, out.String())
 	}

@@ -29,6 +29,8 @@ type rpmRollback struct {
 
 	runsNew bool // the running kernel was installed by the patch set
 	hasNew  bool // that kernel's package is still installed
+
+	loaderNeeds string // why the boot loader might still boot a kernel of the patch set after its removal
 }
 
 // remainingRollbackRPM returns the changes of the job's patch set that are still to be rolled back with dnf or
@@ -63,7 +65,10 @@ func (p *Installer) remainingRollbackRPM(ctx context.Context, job *install.Job) 
 			r.hasNew = r.hasNew || has
 		}
 	}
-	if imageStays || (r.hasNew && p.whyKernelStays(job) != "") { // if a kernel's image stays, all its other packages stay too
+	r.loaderNeeds = p.loader().WhyNeeded(func(release string) bool {
+		return slices.ContainsFunc(r.Kernels, func(c api.PackageChange) bool { return rpm.IsRelease(c.Installed, c.Arch, release) })
+	})
+	if imageStays || r.loaderNeeds != "" || (r.hasNew && p.whyKernelStays(job) != "") { // if a kernel's image stays, all its other packages stay too
 		r.Kernels = nil
 	}
 	return r, nil

@@ -81,6 +81,7 @@ func (p *Installer) PrepareReboot(ctx context.Context, job *install.Job) (err er
 	if err := p.checkDefaultKernel(job, !job.NoReboot); err != nil {
 		return err
 	}
+	p.repairFirmware(job)
 	if job.Trial.Previous == "" || (p.grub().Rejects() && !job.ForKernel) {
 		return nil
 	}
