@@ -75,17 +75,17 @@ func (l Loader) RestoreFirmware(leaves Match) (err error) {
 	return nil
 }
 
-// FirmwareRisk says why a Raspberry Pi would boot a kernel without its modules, or a damaged one, and what helps, or "".
-func (l Loader) FirmwareRisk() string {
+// FirmwareRisk says why a Raspberry Pi would boot a damaged kernel, or one without its modules, and what helps.
+// Otherwise both results are "".
+func (l Loader) FirmwareRisk() (reason, remedy string) {
 	c, ok := l.piCopyOf(kernelname.Parse(Of(l.sys).running()).Flavour)
 	if !ok || !c.isBroken() {
-		return ""
+		return "", ""
 	}
 	if chosen := l.firmwareKernels(); len(chosen) > 0 && !slices.Contains(chosen, c.image) {
-		return ""
+		return "", ""
 	}
-	return fmt.Sprintf("the kernel in /%s is damaged or no longer installed; run dpkg-reconfigure linux-image-%s",
-		dirFirmware, l.kernelsOf(c.flavour)[0].Release)
+	return "the kernel in /" + dirFirmware + " is damaged or no longer installed", "run dpkg-reconfigure linux-image-" + l.kernelsOf(c.flavour)[0].Release
 }
 
 // original returns the installed kernel of which the image is a copy.

@@ -129,10 +129,12 @@ func TestFirmwareBeforeAReboot(t *testing.T) {
 	} {
 		m, releases := loaderMachine(t, "rpi-v8", raspberryPiOS, tc.change)
 		l := LoaderOf(m.sys)
-		require.Equal(t, tc.risky, l.FirmwareRisk() != "", name)
+		risk, _ := l.FirmwareRisk()
+		require.Equal(t, tc.risky, risk != "", name)
 		require.NoError(t, l.RestoreFirmware(NoKernel), name)
 		require.Equal(t, releases.Replace(tc.image+tc.initramfs), m.files()[piImage]+m.files()[piInitramfs], name)
-		require.Empty(t, l.FirmwareRisk(), name)
+		risk, _ = l.FirmwareRisk()
+		require.Empty(t, risk, name)
 	}
 }
 

@@ -124,7 +124,7 @@ func (g GRUB) Try(ctx context.Context, within time.Duration) (string, error) {
 func (g GRUB) initramfsAsks() bool {
 	crypttab, _ := g.sys.Fact("etc/crypttab") // most machines have none
 	isEarly := func(d encryptedDisk) bool { return d.opensInInitramfs(g.mounts()) }
-	return g.passphraseRisk() != "" && slices.ContainsFunc(parseCrypttab(crypttab), isEarly)
+	return g.Passphrase() != "" && slices.ContainsFunc(parseCrypttab(crypttab), isEarly)
 }
 
 // Due reports whether GRUB has yet to make the boot that Try has asked for.

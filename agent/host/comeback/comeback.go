@@ -84,6 +84,9 @@ func (c Check) Fatal() Obstacles {
 		all = append(all, Obstacle{Passphrase, reason, "reboot it where somebody can type that, let a TPM unlock the disk, or, " +
 			"if you unlock it from afar, add reboot-despite: [passphrase] to its agent.yaml"})
 	}
+	if reason, remedy := boot.LoaderOf(c.System).FirmwareRisk(); reason != "" {
+		all = append(all, Obstacle{BootFiles, reason, remedy})
+	}
 	return c.withoutAccepted(all)
 }
 

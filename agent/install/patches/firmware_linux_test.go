@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"redflag/agent/host/comeback"
 	"redflag/agent/host/system"
 	"redflag/agent/install"
 	"redflag/agent/install/enginetest"
@@ -117,6 +118,20 @@ func TestPiRecoversFromAFullFirmwarePartition(t *testing.T) {
 	b.Write(t, "full", "")
 	require.ErrorContains(t, b.patch(t), "undone: ")
 	b.requireRolledBack(t)
+}
+
+func TestPiWithARemovedKernelInItsFirmware(t *testing.T) {
+	b := newPiBox(t)
+	b.Write(t, "root/boot/firmware/kernel8.img", "kernel "+newPi+"v8")
+	check := comeback.Check{System: b.e.Host.Machine.System}
+	require.Contains(t, check.Fatal().String(), "dpkg-reconfigure linux-image-"+oldPi+"v8")
+
+	set := installtest.PatchSet(t, map[string]string{"fragile": "2.0"})
+	r := enginetest.RecordFor(api.InstallPatches, "2026.1", set)
+	r.Install.Reboot = api.RebootAlways
+	require.NoError(t, b.run(t, install.Progress{New: r}, set))
+	require.Empty(t, check.Fatal())
+	b.requireFirmware(t, oldPi)
 }
 
 func TestPiKeepsAKernelThatItsAdministratorHasCopied(t *testing.T) {
