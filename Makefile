@@ -166,6 +166,7 @@ test-website: $(TESTERS) ## Release the last version and HEAD with a throw-away 
 BOOTED ?= /var/cache/redflag-tests/booted
 test-booted: package ## Patch virtual machines, with reboots and power cuts (root; run .ci/install booted first)
 	e2e/qemutest/image.sh $(BOOTED)
+	e2e/qemutest/dracut.sh $(BOOTED)-dracut
 	REDFLAG_BOOTED=$(abspath $(BOOTED)) go test -vet=off -count=1 -v -timeout 3h ./e2e/manual -run '^TestBooted$$' $(ARGS)
 
 test-booted-upgrade: package ## Upgrade a virtual machine from Debian 12 to 13 (root; run .ci/install booted first)

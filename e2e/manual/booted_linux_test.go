@@ -28,7 +28,7 @@ func TestBooted(t *testing.T) {
 			path(r)
 		}
 	}
-	// Each of the three keeps one processor busy.
+	// Each of these keeps one processor busy.
 	t.Run("patch day with a held lock and a power cut", func(t *testing.T) {
 		t.Parallel()
 		read(patchesBootedMachines)(t)
@@ -43,6 +43,12 @@ func TestBooted(t *testing.T) {
 		t.Run("Compose update", read(failsAComposeUpdate))
 		t.Run("power cut of the node", read(cutsTheNodesPower))
 	})
+	for name, path := range map[string]func(*reader){"no storage driver": returnsFromDracut, "encrypted root": staysUpWithAnEncryptedRoot} {
+		t.Run("dracut with "+name, func(t *testing.T) {
+			t.Parallel()
+			read(path)(t)
+		})
+	}
 }
 
 // bootedMachine is a virtual machine with an open root shell. After a restart, awaitBoot opens another.
@@ -53,9 +59,18 @@ type bootedMachine struct {
 
 func (r *reader) bootedMachine(name string) bootedMachine {
 	r.t.Helper()
-	vm := qemutest.New(r.t, bootedImage, name, r.network)
+	return r.bootedFrom(bootedImage, name)
+}
+
+// bootedFrom boots the disk in a folder, and types its passphrase if it has one.
+func (r *reader) bootedFrom(image, name string) bootedMachine {
+	r.t.Helper()
+	vm := qemutest.New(r.t, image, name, r.network)
 	m := bootedMachine{&machine{system: vm, reader: r, name: name, ip: vm.IP, patience: r.patience}, vm}
 	vm.PowerOn()
+	if passphrase, err := os.ReadFile(filepath.Join(image, "passphrase")); err == nil {
+		vm.Answer("Please enter passphrase", string(passphrase))
+	}
 	m.awaitBoot()
 	r.add(m.machine)
 	return m

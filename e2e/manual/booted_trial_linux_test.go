@@ -14,7 +14,8 @@ type trials struct {
 	canary        bootedMachine
 	source, other *machine
 
-	version              int // of the newest package "board"
+	kernel               string // the folder from which board.sh makes the new one
+	version              int    // of the newest package "board"
 	oldKernel, newKernel string
 	before               string // the output of bootState and packageState
 }
@@ -27,11 +28,13 @@ const (
 // debiansMenu replaces the disk's own menu for GRUB with the usual one, which allows a trial boot.
 const debiansMenu = "sed -i /DISABLE/d /etc/default/grub.d/serial.cfg; grub-editenv - create; update-grub"
 
-var trialKernel = filepath.Join(bootedImage, "kernel")
-
 // triesKernels sends bad updates to one canary, and then a good one. Each part also runs alone.
 func triesKernels(r *reader) {
-	f := newTrials(r)
+	canary := r.bootedMachine("till-1")
+	canary.run("rm /etc/apt/apt.conf.d/*needrestart /etc/dpkg/dpkg.cfg.d/needrestart") // too slow for so many installs
+	canary.run("systemctl stop unattended-upgrades; systemctl mask --no-reload apparmor unattended-upgrades")
+	f := newTrials(r, canary, bootedImage)
+	f.requireSafetyNets()
 	whole := r.t
 	part := func(name string, steps func()) {
 		passed := whole.Run(name, func(t *testing.T) {
@@ -71,22 +74,20 @@ func triesKernels(r *reader) {
 	part("good kernel with a power cut during its install", f.keepsAGoodKernel)
 }
 
-func newTrials(r *reader) *trials {
+func newTrials(r *reader, canary bootedMachine, image string) *trials {
 	r.needs("apt-ftparchive", "gpg", "busybox")
-	f := &trials{source: r.bareMachine("deb", trialKernel), canary: r.bootedMachine("till-1"), other: r.bareMachine("till-2"), version: 1}
+	kernel := filepath.Join(image, "kernel")
+	f := &trials{source: r.bareMachine("deb", kernel), canary: canary, other: r.bareMachine("till-2"), kernel: kernel, version: 1}
 	f.source.fetch(".", "testdata/distribution.sh", "testdata/board.sh")
 	f.source.run("sh board.sh 1; busybox httpd -h www")
-	f.canary.run("rm /etc/apt/apt.conf.d/*needrestart /etc/dpkg/dpkg.cfg.d/needrestart") // too slow for so many installs
 	f.canary.run(debiansMenu)
-	f.canary.run("systemctl stop unattended-upgrades; systemctl mask --no-reload apparmor unattended-upgrades")
 	f.canary.installFromSource("board")
 	f.other.installFromSource("board")
 	f.fleet = enrolledFleet(r, r.bareMachine("eu1"), f.canary.machine, f.other)
 	f.you.run("redflag agents label till-1 ring=canary")
 	f.scan(f.source)
-	f.requireSafetyNets()
 	f.oldKernel = f.canary.kernel()
-	f.newKernel = f.source.run("ls " + trialKernel + "/files/usr/lib/modules")
+	f.newKernel = f.source.run("ls " + f.kernel + "/files/usr/lib/modules")
 	f.before = f.canary.run(bootState + "; " + packageState)
 	return f
 }
@@ -94,7 +95,7 @@ func newTrials(r *reader) *trials {
 // send rolls out an update with a fault of board.sh. Only the canary's result stands between it and the other machine.
 func (f *trials) send(fault, flags string) {
 	f.version++
-	f.source.run(fmt.Sprintf("sh board.sh %d %s %s", f.version, fault, trialKernel))
+	f.source.run(fmt.Sprintf("sh board.sh %d %s %s", f.version, fault, f.kernel))
 	for _, till := range f.tills {
 		till.run("apt-get -qq update")
 	}

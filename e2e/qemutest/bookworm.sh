@@ -33,4 +33,5 @@ use_suites "$main trixie" "$security trixie-security"
 publish trixie-security Debian-Security curl
 publish trixie Debian $(plan | awk '$1 == "Inst" { print $2 }')
 publish_later
+write_disk
 finish

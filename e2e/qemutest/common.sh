@@ -41,6 +41,20 @@ bootstrap() {
   rm -f root/etc/apt/{preferences.d,sources.list.d}/* root/etc/dpkg/dpkg.cfg.d/99mmdebstrap root/etc/resolv.conf
 }
 
+# field PACKAGE NAME prints the first word of a field.
+field() { debian apt-cache show --no-all-versions "$1" | awk -v name="$2:" '$1 == name && !seen++ { print $2 }'; }
+
+# bootstrap_outdated PACKAGE... installs Debian 13 with the older version of these, and of the packages that are built with them.
+bootstrap_outdated() {
+  local name source
+  for name; do
+    source=$(field "$name" Source)
+    printf 'Package: src:%s\nPin: version %s\nPin-Priority: 990\n\n' "${source:-$name}" \
+      "$(debian apt-cache madison "$name" | awk 'END { print $3 }')"
+  done >pins
+  bootstrap trixie
+}
+
 # plan prints what a full upgrade would do to root/.
 plan() {
   debian apt-get -o Dir::State::status="$folder/root/var/lib/dpkg/status" -o APT::Install-Recommends=true \
@@ -77,6 +91,29 @@ index() (
   gpg --quiet --clearsign <<<"$release" >"dists/$suite/InRelease"
 )
 
+# small_kernel PACKAGE fills kernel/, which spares an emulated processor the minutes that the real package takes.
+# It needs the function initramfs RELEASE FILE.
+small_kernel() {
+  local release modules module
+  dpkg-deb --extract "$1" unpacked
+  release=$(ls unpacked/usr/lib/modules)
+  modules=usr/lib/modules/$release
+  mv "unpacked/$modules" "root/$modules"
+  cp unpacked/boot/config-* root/boot
+  chroot root depmod "$release"
+  mkdir -p kernel/files/boot
+  cp -L unpacked/boot/vmlinuz-* kernel/files/boot
+  for module in $(chroot root modprobe -S "$release" --show-depends -a virtio_{pci,blk,net} autofs4 binfmt_misc | awk '$1 == "insmod" { print $2 }'); do
+    install -D -m 644 "root$module" "kernel/files/usr${module#/usr}"
+  done
+  cp "root/$modules"/modules.* "kernel/files/$modules"
+  initramfs "$release" "kernel/files/boot/initrd.img-$release"
+  find "root/$modules" -name 'virtio_blk.*' -delete
+  chroot root depmod "$release"
+  initramfs "$release" kernel/initrd-without-disk
+  rm -r unpacked "root/$modules" "root/boot/config-$release"
+}
+
 configure() {
   ssh-keygen -q -t ed25519 -N '' -C test -f ssh-key
   install -D -m 600 ssh-key.pub root/root/.ssh/authorized_keys
@@ -98,28 +135,34 @@ END
   systemctl --quiet --root root mask getty.target e2scrub_reap.service apt-daily{,-upgrade}.timer # or the hour would matter
 }
 
-# write_disk does the work of grub-install, which would need a block device. The first update of a
-# kernel replaces the menu.
-write_disk() {
+# begin_disk FILE BOOT ROOT does the work of grub-install, which would need a block device. BOOT is the path of /boot on
+# the first partition, and ROOT is the device of the root file system. The first update of a kernel replaces the menu.
+begin_disk() {
   # Without norandmaps qemu translates each program anew at each start, which takes four times as long.
-  local options="console=ttyS0 net.ifnames=0 norandmaps nokaslr mitigations=off cryptomgr.notests no_timer_check"
+  local options="console=ttyS0 net.ifnames=0 norandmaps nokaslr mitigations=off cryptomgr.notests no_timer_check" release
+  release=$(ls root/usr/lib/modules)
   printf '%s\n' GRUB_TIMEOUT=3 GRUB_TERMINAL=serial GRUB_SERIAL_COMMAND=serial GRUB_DISABLE_SUBMENU=y GRUB_DISABLE_RECOVERY=true \
     "GRUB_CMDLINE_LINUX='$options'" >root/etc/default/grub.d/serial.cfg
   mkdir -p root/boot/grub
   cp -r root/usr/lib/grub/i386-pc root/boot/grub
-  printf 'linux /vmlinuz root=/dev/vda1 ro quiet systemd.show_status=1 %s\ninitrd /initrd.img\nboot\n' "$options" >root/boot/grub/grub.cfg
-  chroot root grub-mkimage --format i386-pc --prefix '(hd0,msdos1)/boot/grub' --output /boot/grub/i386-pc/core.img biosdisk part_msdos ext2
-  { head -c 440 root/boot/grub/i386-pc/boot.img; head -c 72 /dev/zero; cat root/boot/grub/i386-pc/core.img; } >disk.raw
-  truncate --size 8193M disk.raw
+  printf '%s\n' "linux $2/vmlinuz-$release root=$3 ro quiet systemd.show_status=1 $options" "initrd $2/initrd.img-$release" boot \
+    >root/boot/grub/grub.cfg
+  chroot root grub-mkimage --format i386-pc --prefix "(hd0,msdos1)$2/grub" --output /boot/grub/i386-pc/core.img biosdisk part_msdos ext2
+  { head -c 440 root/boot/grub/i386-pc/boot.img; head -c 72 /dev/zero; cat root/boot/grub/i386-pc/core.img; } >"$1"
+  truncate --size 8193M "$1"
+}
+
+# write_disk turns root/ into disk.raw.
+write_disk() {
+  configure
+  begin_disk disk.raw /boot /dev/vda1
   echo 'start=2048, bootable' | sfdisk --quiet --wipe never disk.raw
   mke2fs -q -F -t ext4 -d root -E offset=1048576,nodiscard disk.raw 8192M
 }
 
-# finish turns root/ into the disk.
+# finish removes what only the build has needed.
 finish() {
-  gpgconf --kill gpg-agent
-  configure
-  write_disk
+  [ ! -d gnupg ] || gpgconf --kill gpg-agent
   rm -rf --one-file-system root apt gnupg initramfs-tools pins
   echo "$stamp" >.stamp
 }

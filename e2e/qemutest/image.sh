@@ -11,21 +11,6 @@
 . "$(dirname "$0")/common.sh"
 
 installed+=,unattended-upgrades,needrestart,docker.io,docker-cli,docker-compose,apparmor
-# The disk has the older version of these, and of the other packages that are built with them.
-outdated="linux-image-cloud-amd64 libc6 libssl3t64 systemd openssh-server sudo"
-
-# field PACKAGE NAME prints the first word of a field.
-field() { debian apt-cache show --no-all-versions "$1" | awk -v name="$2:" '$1 == name && !seen++ { print $2 }'; }
-
-install_debian() {
-  local name source
-  for name in $outdated; do
-    source=$(field "$name" Source)
-    printf 'Package: src:%s\nPin: version %s\nPin-Priority: 990\n\n' "${source:-$name}" \
-      "$(debian apt-cache madison "$name" | awk 'END { print $3 }')"
-  done >pins
-  bootstrap trixie
-}
 
 # publish_with_kernel is publish for packages that include the kernel's metapackage, and adds the kernel itself.
 publish_with_kernel() {
@@ -42,28 +27,6 @@ publish_updates() {
   rm www/pool/trixie/linux-image-[0-9]* # so the new kernel comes whole: an emulated processor would rebuild it for too long
 }
 
-# small_kernel spares an emulated processor the minutes that the kernel's real package takes.
-small_kernel() {
-  local release modules module
-  dpkg-deb --extract www/pool/trixie-security/linux-image-[0-9]* unpacked
-  release=$(ls unpacked/usr/lib/modules)
-  modules=usr/lib/modules/$release
-  mv "unpacked/$modules" "root/$modules"
-  cp unpacked/boot/config-* root/boot
-  chroot root depmod "$release"
-  mkdir -p kernel/files/boot
-  cp -L unpacked/boot/vmlinuz-* kernel/files/boot
-  for module in $(chroot root modprobe -S "$release" --show-depends -a virtio_{pci,blk,net} autofs4 binfmt_misc | awk '$1 == "insmod" { print $2 }'); do
-    install -D -m 644 "root$module" "kernel/files/usr${module#/usr}"
-  done
-  cp "root/$modules"/modules.* "kernel/files/$modules"
-  initramfs "$release" "kernel/files/boot/initrd.img-$release"
-  find "root/$modules" -name 'virtio_blk.*' -delete
-  chroot root depmod "$release"
-  initramfs "$release" kernel/initrd-without-disk
-  rm -r unpacked "root/$modules" "root/boot/config-$release"
-}
-
 # initramfs RELEASE FILE
 initramfs() {
   unshare --mount sh -ec 'mount -t proc proc root/proc; TMPDIR=/tmp chroot root mkinitramfs -o /tmp/initrd "$0"' "$1"
@@ -72,8 +35,9 @@ initramfs() {
 }
 
 use_suites "$main trixie" "$security trixie-security"
-install_debian
+bootstrap_outdated linux-image-cloud-amd64 libc6 libssl3t64 systemd openssh-server sudo
 publish_updates
-small_kernel
+small_kernel www/pool/trixie-security/linux-image-[0-9]*
 systemctl --quiet --root root disable docker.service containerd.service # docker.socket starts them
+write_disk
 finish

@@ -93,9 +93,15 @@ func (m *Machine) CutPower() {
 // ChoosePreviousKernel waits for the menu of GRUB, and boots its second entry.
 func (m *Machine) ChoosePreviousKernel() {
 	m.t.Helper()
-	m.AwaitConsole("will be executed automatically")
-	const downAndEnter = "v\r"
-	_, err := io.WriteString(m.keyboard, downAndEnter)
+	const down = "v"
+	m.Answer("will be executed automatically", down)
+}
+
+// Answer waits until the console shows a question, and types a line.
+func (m *Machine) Answer(question, line string) {
+	m.t.Helper()
+	m.AwaitConsole(question)
+	_, err := io.WriteString(m.keyboard, line+"\r")
 	require.NoError(m.t, err)
 }
 
