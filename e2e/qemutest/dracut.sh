@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds machines whose initramfs comes from dracut: dracut.sh FOLDER. It needs the same as image.sh, qemu-img, and 6 GB.
+# Builds machines whose initramfs comes from dracut: dracut.sh FOLDER. It needs the same as image.sh, qemu-img, and 8 GB.
 #
 #   disk.raw     Debian 13 with GRUB and the older kernel
 #   encrypted/   the same with a root file system in LUKS, which opens with the text in the file passphrase
