@@ -1,6 +1,7 @@
 package boot
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -104,10 +105,25 @@ func (c piCopy) isOrphan() bool {
 	if _, ok := c.original(); ok {
 		return false
 	}
+	if slices.ContainsFunc(c.kernelsOf(c.flavour), c.isStartOf) {
+		return true
+	}
 	modules, _ := filepath.Glob(c.sys.Path("lib/modules/*/kernel")) // the pattern is valid
 	return !slices.ContainsFunc(modules, func(dir string) bool {
 		return Of(c.sys).Installed(filepath.Base(filepath.Dir(dir))).Sizes().Image == 0
 	})
+}
+
+// isStartOf reports whether the image is what a full partition or a power cut leaves of a kernel's copy.
+func (c piCopy) isStartOf(k Kernel) bool {
+	const maxImage = 128 << 20 // bytes
+	path, size := k.image()
+	if sizeOf(c.image) >= size {
+		return false
+	}
+	whole, wholeErr := durable.ReadFile(path, maxImage)
+	part, partErr := durable.ReadFile(c.image, maxImage)
+	return wholeErr == nil && partErr == nil && bytes.HasPrefix(whole, part)
 }
 
 // wanted returns the kernel that the copy must become. It has no release if the copy is to be left alone.

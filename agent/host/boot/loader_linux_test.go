@@ -118,7 +118,7 @@ func TestFirmwareBeforeAReboot(t *testing.T) {
 	}{
 		"as installed":         {nil, false, "kernel NEW", "initramfs NEW"},
 		"removed kernel":       {files{"boot/vmlinuz-NEW": "-", "lib/modules/NEW/kernel/any": "-"}, true, "kernel OLD", "initramfs OLD"},
-		"cut image":            {files{piImage: "ker"}, true, "kernel NEW", "initramfs NEW"},
+		"cut image":            {files{piImage: "ker", "lib/modules/mine/kernel/any": ""}, true, "kernel NEW", "initramfs NEW"},
 		"cut initramfs":        {files{piInitramfs: "\x1f\x8b"}, true, "kernel NEW", "initramfs NEW"},
 		"cut between renames":  {files{piInitramfs: "initramfs OLD", piImage + staged: "kernel OLD"}, false, "kernel NEW", "initramfs NEW"},
 		"older kernel by hand": {files{piImage: "kernel OLD"}, false, "kernel OLD", "initramfs OLD"},

@@ -32,8 +32,8 @@ func (p *Installer) restoreFirmware(leaves boot.Match) error {
 	return p.loader().RestoreFirmware(leaves)
 }
 
-// repairFirmware restores the firmware's copy before a reboot. If it stays broken, boot.Loader.FirmwareRisk prevents
-// the reboot.
+// repairFirmware restores the firmware's copy after a failure, and before a reboot. If the copy stays broken,
+// boot.Loader.FirmwareRisk prevents the reboot.
 func (p *Installer) repairFirmware(job *install.Job) {
 	if err := p.restoreFirmware(boot.NoKernel); err != nil {
 		job.Log.Warn("firmware's copy of the kernel not restored", telemetry.KeyError, err)

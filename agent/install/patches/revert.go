@@ -126,6 +126,9 @@ func (p *Installer) Revert(ctx context.Context, job *install.Job) error {
 	if errors.Is(err, install.ErrNoRollback) && p.widenRollbackIfUnbootable(ctx, job) {
 		err = p.restore(ctx, job)
 	}
+	if !errors.Is(err, transaction.ErrDetached) { // after a power cut, no package may have been left to change
+		p.repairFirmware(job)
+	}
 	if errors.Is(err, install.ErrNoRollback) && !job.IsRollback {
 		_, switched := p.files.Apply(ctx, job)
 		return errors.Join(err, switched)
