@@ -140,7 +140,7 @@ END
 begin_disk() {
   # Without norandmaps qemu translates each program anew at each start, which takes four times as long.
   local options="console=ttyS0 net.ifnames=0 norandmaps nokaslr mitigations=off cryptomgr.notests no_timer_check" release
-  release=$(ls root/usr/lib/modules)
+  release=$(ls root/boot | sed -n s/^vmlinuz-//p)
   printf '%s\n' GRUB_TIMEOUT=3 GRUB_TERMINAL=serial GRUB_SERIAL_COMMAND=serial GRUB_DISABLE_SUBMENU=y GRUB_DISABLE_RECOVERY=true \
     "GRUB_CMDLINE_LINUX='$options'" >root/etc/default/grub.d/serial.cfg
   mkdir -p root/boot/grub
