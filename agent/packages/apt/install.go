@@ -17,9 +17,8 @@ import (
 	"redflag/api"
 )
 
-// env is the environment of apt. needrestart restarts services that run replaced code, and
-// apt-listbugs would stop everything to ask a question.
-var env = []string{"DEBIAN_FRONTEND=noninteractive", "APT_LISTCHANGES_FRONTEND=none", "APT_LISTBUGS_FRONTEND=none", "NEEDRESTART_MODE=a"}
+// env is the environment of apt. apt-listbugs would stop everything to ask a question.
+var env = []string{"DEBIAN_FRONTEND=noninteractive", "APT_LISTCHANGES_FRONTEND=none", "APT_LISTBUGS_FRONTEND=none"}
 
 // quiet makes apt print problems only.
 const quiet = "--quiet=2"
@@ -129,7 +128,7 @@ func (m *Manager) Command(of *patchset.Job, scriptTime time.Duration) (transacti
 	if of.Back { // with --no-download, apt does not find the saved packages
 		options = options[:2]
 	}
-	c := transaction.Command{Argv: j.argv(j.upgrade(plan.Changes, options...)...), Env: env, Timeout: scriptTime}
+	c := transaction.Command{Argv: j.argv(j.upgrade(plan.Changes, options...)...), Env: m.installEnv(), Timeout: scriptTime}
 	if of.Back {
 		c.After = j.restoreMarks()
 	}
@@ -214,7 +213,7 @@ func (j *job) program(name string) []string {
 }
 
 func (j *job) apt(ctx context.Context, out io.Writer, args ...string) error {
-	return process.Run(ctx, process.Command{Argv: j.argv(append([]string{quiet, "--yes"}, args...)...), Env: env, Timeout: patchset.FetchTime, Out: out})
+	return process.Run(ctx, process.Command{Argv: j.argv(append([]string{quiet, "--yes"}, args...)...), Env: j.installEnv(), Timeout: patchset.FetchTime, Out: out})
 }
 
 // upgrade returns the arguments that make apt upgrade what it can and keep back the rest.

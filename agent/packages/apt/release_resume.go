@@ -122,7 +122,7 @@ func (j *job) keepMarks(first *patchset.Plan) {
 
 // upgradeCommand is Command for a release upgrade. apt runs even without changes, to finish what is unpacked.
 func (j *job) upgradeCommand(scriptTime time.Duration) transaction.Command {
-	c := transaction.Command{Argv: j.argv(j.upgrade(nil, quiet, "--yes", "--no-download")...), Env: env, Timeout: scriptTime}
+	c := transaction.Command{Argv: j.argv(j.upgrade(nil, quiet, "--yes", "--no-download")...), Env: j.installEnv(), Timeout: scriptTime}
 	if j.plan.Continues { // apt marks the packages that are asked for by name as manual
 		c.After = j.markCommands(j.plan.Marks)
 	}
