@@ -52,9 +52,9 @@ func TestRebootPending(t *testing.T) {
 		"newest kernel":  {kernels(nil), new("")},
 		"newer kernel":   {kernels(map[string]string{"boot/vmlinuz-6.1.0-10-amd64": ""}), new("kernel 6.1.0-10-amd64 is installed, and 6.1.0-9-amd64 is running")},
 		"same name":      {kernels(map[string]string{"var/lib/dpkg/status": upgraded}), new("version 6.1.38-1 of the kernel is installed, and 6.1.27-1 is running")},
-		"fedora, no":     {map[string]string{"usr/bin/dnf": "", "usr/bin/needs-restarting": "#!/bin/sh\ntest \"$1\" = --reboothint\n"}, new("")},
-		"fedora, yes":    {map[string]string{"usr/bin/dnf": "", "usr/bin/needs-restarting": "#!/bin/sh\necho Reboot is required to fully utilize these updates.\nexit 1\n"}, new("needs-restarting lists upgraded packages that need it")},
-		"fedora, broken": {map[string]string{"usr/bin/dnf": "", "usr/bin/needs-restarting": "#!/bin/sh\necho Config error: Read-only file system >&2\nexit 1\n"}, nil},
+		"fedora, no":     {map[string]string{"usr/bin/dnf": "#!/bin/sh\ntest \"$1 $2\" = 'needs-restarting --reboothint'\n"}, new("")},
+		"fedora, yes":    {map[string]string{"usr/bin/dnf": "#!/bin/sh\necho Reboot is required to fully utilize these updates.\nexit 1\n"}, new("needs-restarting lists upgraded packages that need it")},
+		"fedora, broken": {map[string]string{"usr/bin/dnf": "#!/bin/sh\necho Config error: Read-only file system >&2\nexit 1\n"}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := root(t, tc.files)
@@ -70,7 +70,7 @@ func TestRebootPending(t *testing.T) {
 
 // A scan shortly before a patch set must not determine whether a reboot is pending afterwards.
 func TestRebootPendingFollowsThePackages(t *testing.T) {
-	s := root(t, map[string]string{"usr/bin/dnf": "", "var/lib/rpm/.rpm.lock": "", "usr/bin/needs-restarting": "#!/bin/sh\necho Reboot is required\ntest ! -e \"${0%/usr/*}/var/lib/rpm/rpmdb.sqlite\"\n"})
+	s := root(t, map[string]string{"var/lib/rpm/.rpm.lock": "", "usr/bin/dnf": "#!/bin/sh\necho Reboot is required\ntest ! -e \"${0%/usr/*}/var/lib/rpm/rpmdb.sqlite\"\n"})
 	require.False(t, *s.RebootPending(t.Context()))
 	require.NoError(t, os.WriteFile(s.Path("var/lib/rpm/rpmdb.sqlite"), nil, 0o600))
 	require.True(t, *s.RebootPending(t.Context()))

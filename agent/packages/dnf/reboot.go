@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"os/exec"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,15 +14,13 @@ import (
 const restartTime = time.Minute
 
 // RebootReason implements packages.Scanner. dnf's needs-restarting ends with 1 if a reboot is needed, but
-// also after an error.
+// also after an error, for example if the machine lacks that plugin.
 func (m *Manager) RebootReason(ctx context.Context) *string {
-	argv := []string{m.Program("needs-restarting"), "--reboothint"}
+	option := "--reboothint"
 	if m.isDnf5(ctx) {
-		argv = []string{m.Program("dnf"), "needs-restarting", "--disable-repo=*"} // or it would fetch all lists again
+		option = "--disable-repo=*" // or it would fetch all lists again
 	}
-	if argv[0] == "" {
-		return nil
-	}
+	argv := slices.Concat([]string{m.Program("dnf")}, m.Dnf, []string{"needs-restarting", option})
 	options, remove, err := m.scratch(ctx)
 	if err != nil {
 		return nil
