@@ -39,6 +39,9 @@ const (
 	podmanFile = "etc/containers/registries.conf.d/95-redflag.conf"
 )
 
+// dockerSnap exists below the root of a machine that has Docker as a snap.
+const dockerSnap = "var/snap/docker/current"
+
 // maxConfig bounds a configuration file, in bytes.
 const maxConfig = 1 << 20
 
@@ -64,14 +67,18 @@ type Plan struct {
 // Installed returns the engines of the machine below root.
 func Installed(root string) []Engine {
 	signs := map[Engine][]string{
-		Docker: {"etc/docker", "usr/bin/dockerd"}, Podman: {"etc/containers"}, Containerd: {"etc/containerd", "usr/bin/containerd"},
+		Docker: {"etc/docker", "usr/bin/dockerd", dockerSnap}, Podman: {"etc/containers"}, Containerd: {"etc/containerd", "usr/bin/containerd"},
 		K3s: {"etc/rancher/k3s", "var/lib/rancher/k3s"},
 	}
-	exists := func(path string) bool {
+	return slices.DeleteFunc(slices.Clone(Engines), func(e Engine) bool { return !hasAny(root, signs[e]...) })
+}
+
+// hasAny reports whether the machine below root has one of some files.
+func hasAny(root string, paths ...string) bool {
+	return slices.ContainsFunc(paths, func(path string) bool {
 		_, err := os.Stat(filepath.Join(root, path))
 		return err == nil
-	}
-	return slices.DeleteFunc(slices.Clone(Engines), func(e Engine) bool { return !slices.ContainsFunc(signs[e], exists) })
+	})
 }
 
 // OthersMayPull reports whether the machine below root has engines other than the given ones.
@@ -91,6 +98,10 @@ func Enable(root string, engine Engine, addr string, registries []string) (Plan,
 	}
 	switch engine {
 	case Docker:
+		if hasAny(root, dockerSnap) && !hasAny(root, "usr/bin/dockerd", "usr/sbin/dockerd", "usr/local/bin/dockerd") {
+			return Plan{}, api.Errorf(api.CodeConflict, "Docker is installed as a snap, which does not read /%s", dockerFile).
+				WithHint("replace the snap with the package docker.io or docker-ce")
+		}
 		return enableDocker(root, addr, registries)
 	case Podman:
 		return enablePodman(root, addr, registries)

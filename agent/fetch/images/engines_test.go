@@ -36,6 +36,17 @@ func apply(t *testing.T, p Plan, err error) {
 	require.NoError(t, p.Apply())
 }
 
+func TestDockerAsASnapIsRefused(t *testing.T) {
+	root := machine(t, map[string]string{dockerSnap + "/config/daemon.json": "{}"})
+	require.Equal(t, []Engine{Docker}, Installed(root))
+	p, err := Enable(root, Docker, addr, nil)
+	require.ErrorContains(t, err, "Docker is installed as a snap")
+	require.Empty(t, p.Changes)
+
+	p, err = Enable(machine(t, map[string]string{dockerSnap + "/config/daemon.json": "{}", "usr/bin/dockerd": ""}), Docker, addr, nil)
+	apply(t, p, err)
+}
+
 func TestDockerKeepsWhatItsOwnerWrote(t *testing.T) {
 	for name, text := range map[string]string{
 		"none": "", "others": "{\n  \"log-driver\": \"journald\",\n  \"default-address-pools\": [{\"base\":\"10.1.0.0/16\",\"size\":24}]\n}\n",

@@ -366,6 +366,16 @@ func servicesComeAndGo(m *machine) {
 	require.Equal(m, "till-web-1", m.Podman("ps", "--all", "--format", "{{.Names}}", "--filter", "label=redflag.artifact=till"))
 }
 
+// TestDockerAsASnapIsRefused lays out the links of snapd, which starts each program of a snap.
+func TestDockerAsASnapIsRefused(t *testing.T) {
+	root := write(t, map[string]string{"usr/bin/snap": "#!/bin/sh\n", "snap/README": ""})
+	require.NoError(t, os.Chmod(root+"/usr/bin/snap", 0o700))
+	require.NoError(t, os.Symlink(root+"/usr/bin/snap", root+"/snap/docker"))
+	t.Setenv("PATH", root+"/snap:"+os.Getenv("PATH"))
+	m := &machine{T: t, dir: t.TempDir(), name: "shop", image: "example.org/tool@sha256:" + strings.Repeat("a", 64)}
+	m.rolledBack(m.install("1", m.services("services: {db: {<<: *tool}}"), nil), "Docker is installed as a snap")
+}
+
 // TestPodmanCompose installs with podman-compose, which neither replaces containers nor reports
 // failures.
 func TestPodmanCompose(t *testing.T) {
@@ -380,7 +390,7 @@ func TestPodmanCompose(t *testing.T) {
 	units := podmanUnits(t)
 	require.NoError(t, m.install("1", version("unless-stopped", "trap exit TERM; echo start >>/data/log; sleep 1000000 & wait"), nil))
 	require.FileExists(t, filepath.Join(units, "default.target.wants/podman-restart.service"))
-	require.Contains(t, m.last.Output(), "service db stays down after a reboot")
+	require.Contains(t, m.last.Output(), "service db stays down after a power cut")
 	later := t.TempDir() // somebody installs Docker, which has neither the containers nor their volumes
 	require.NoError(t, os.WriteFile(filepath.Join(later, "docker"), []byte("#!/bin/sh\n"), 0o700))
 	t.Setenv("PATH", later+":"+os.Getenv("PATH"))
