@@ -19,8 +19,9 @@ import (
 const setupLong = `Make the enrolled machines patch themselves: a canary first, the others at night, every week.
 
 Run this on your own computer, without sudo. It asks for the repositories, an archive of old
-versions, the canary, the maintenance window, metered sites, the patch day and your mail address.
-Enter takes the default, a flag answers its question, and --yes takes all other defaults.
+versions, the canary, the maintenance window, metered sites, the patch day, vendors' repositories
+and your mail address. Enter takes the default, a flag answers its question, and --yes takes all
+other defaults.
 
 It then changes the settings, writes the policy monthly.yaml, gives a timer a key that signs only
 patch sets, and uses sudo to install the timer and the notifier. Without systemd, or with --out,
@@ -42,7 +43,7 @@ type setupStep interface {
 
 // setupSteps returns the steps in their order. A step is a file setup_SUBJECT.go and an entry here.
 func setupSteps() []setupStep {
-	return []setupStep{&sourcesStep{}, &archivesStep{}, &canaryStep{}, &windowStep{}, &meteredStep{}, &policyStep{}, &mailStep{}}
+	return []setupStep{&sourcesStep{}, &archivesStep{}, &canaryStep{}, &windowStep{}, &meteredStep{}, &policyStep{}, &vendorsStep{}, &mailStep{}}
 }
 
 // setup is what the steps share.
