@@ -134,6 +134,7 @@ func (e *Executor) execute(t *task) error {
 		return err
 	}
 	t.log.Info("command started", "resumed", resumed)
+	e.startContainersAfterBoot(t)
 	err := e.attemptUntilDone(t)
 	if errors.Is(err, install.ErrRestart) || errors.Is(err, errNotJournalled) {
 		return err

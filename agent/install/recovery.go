@@ -75,10 +75,16 @@ func (e *Engine) StartBrokenWorkloads(ctx context.Context, victims *workloads.Re
 }
 
 // inStartOrder returns the workloads with services before containers, because one of the services may be the
-// container engine.
+// container engine. Sockets are first, because systemd refuses to start one whose service runs.
 func inStartOrder(r *workloads.Record) []workloads.Workload {
+	rank := func(w workloads.Workload) int {
+		if w.Engine == "" && w.IsSocket() {
+			return 0
+		}
+		return 1
+	}
 	return slices.SortedFunc(maps.Values(r.Daemons), func(a, b workloads.Workload) int {
-		return cmp.Or(strings.Compare(a.Engine, b.Engine), strings.Compare(a.Name, b.Name))
+		return cmp.Or(rank(a)-rank(b), strings.Compare(a.Engine, b.Engine), strings.Compare(a.Name, b.Name))
 	})
 }
 
@@ -99,6 +105,7 @@ func (e *Engine) restartWorkload(ctx context.Context, w workloads.Workload) erro
 // says whether they have recovered. Each must be running at two checks in a row, with no restart in between, because a single
 // check could pass just before the next crash.
 func (e *Engine) DescribeRecovery(ctx context.Context, victims *workloads.Record) string {
+	works := func(w workloads.Workload) bool { return w.Running || w.Idle() }
 	var last workloads.Snapshot
 	for deadline := time.Now().Add(DefaultCheckWithin); ; {
 		if !backoff.Sleep(ctx, ServicesPause) {
@@ -113,9 +120,9 @@ func (e *Engine) DescribeRecovery(ctx context.Context, victims *workloads.Record
 		for _, was := range inStartOrder(victims) {
 			w := now.All[was.Name]
 			earlier := last.All[was.Name]
-			if !w.Running || !earlier.Running || w.Restarts != earlier.Restarts {
+			if !works(w) || !works(earlier) || w.Restarts != earlier.Restarts {
 				down = append(down, was.Name)
-				mayRecover = mayRecover || w.Running || w.Starting || w.Retrying
+				mayRecover = mayRecover || works(w) || w.Starting || w.Retrying
 			}
 		}
 		switch {

@@ -70,6 +70,8 @@ type Entry struct {
 	HookFailure string `json:"hook_failure,omitempty"`
 	// Soak is set before a change that may be followed by a soak.
 	Soak *soak.Record `json:"soak,omitempty"`
+	// Containers is set before a change that may reboot a machine with Podman.
+	Containers *Containers `json:"containers,omitempty"`
 	// Repair is set for a rollback that the agent has ordered itself.
 	Repair *Repair `json:"repair,omitempty"`
 	// Contact is set before a change that a node must confirm.
@@ -105,6 +107,12 @@ type Leave struct {
 type Reboot struct {
 	BootID string    `json:"boot_id"` // before the reboot
 	At     time.Time `json:"at"`
+}
+
+// Containers names those of Podman that the agent has to start in any boot other than BootID.
+type Containers struct {
+	Names  []string `json:"names"`
+	BootID string   `json:"boot_id"`
 }
 
 // Journal stores commands and reports. Every change is on disk when its method returns.

@@ -25,11 +25,13 @@ type Container struct {
 	Permanent bool
 	// Artifact is the name under which the container's Compose project is published, if it is.
 	Artifact string
+	// Unit is the service that has created the container, as with Quadlet. podman-compose names one that need not exist.
+	Unit string
 }
 
 // containerFormat is understood by both engines. The restart policy has a prefix, because it can be empty.
 const containerFormat = "{{.Id}} {{.RestartCount}} {{.Name}} {{.State.Status}} {{.State.ExitCode}} restart={{.HostConfig.RestartPolicy.Name}} {{len .State.Error}}" +
-	` {{with .Config.Labels}}{{with index . "redflag.artifact"}}{{.}}{{end}}{{end}}`
+	` {{with .Config.Labels}}{{with index . "redflag.artifact"}}{{.}}{{end}} {{with index . "PODMAN_SYSTEMD_UNIT"}}unit={{.}}{{end}}{{end}}`
 
 // listTries is how often an engine is asked. It fails to describe its containers if one is removed meanwhile.
 const listTries = 3
@@ -47,8 +49,12 @@ func parseContainers(all map[string]Container, engine, out string) {
 		c.Permanent = f[5] == "restart=always" || f[5] == "restart=unless-stopped"
 		errorLength, _ := strconv.Atoi(f[6])
 		c.HasError = errorLength > 0
-		if len(f) > 7 {
-			c.Artifact = clip(f[7])
+		for _, label := range f[7:] {
+			if unit, ok := strings.CutPrefix(label, "unit="); ok {
+				c.Unit = clip(unit)
+			} else {
+				c.Artifact = clip(label)
+			}
 		}
 		all[f[0]] = c
 	}

@@ -19,6 +19,7 @@ func FuzzParseRelease(f *testing.F) {
 
 func FuzzParseServices(f *testing.F) {
 	f.Add("Id=ssh.service\nNames=ssh.service sshd.service\nActiveState=active\nSubState=running\nNRestarts=2\n\nId=cron.service\nActiveState=failed\n")
+	f.Add("Id=ssh.service\nTriggeredBy=ssh.socket\n\nId=ssh.socket\nActiveState=active\nWantedBy=sockets.target\nListen=[::]:22 (Stream)\nTriggers=ssh.service\n")
 	f.Fuzz(func(t *testing.T, out string) {
 		for _, s := range parseServices(out) {
 			require.Contains(t, out, s.Name)

@@ -19,7 +19,7 @@ const systemctlTime = time.Minute
 // terminatedStatus is the exit code with which programs such as Java answer a request to stop.
 const terminatedStatus = "143"
 
-// Service is a service as systemd describes it.
+// Service is a service or a socket as systemd describes it. A socket is Running while it listens.
 type Service struct {
 	Name string `json:"name"`
 	// Running means that a process of the service runs, Failed that it has crashed or could not start, and
@@ -34,10 +34,11 @@ type Service struct {
 	EndedWell bool `json:"ended_well,omitempty"`
 	// Restarts counts the automatic restarts since somebody last started the service.
 	Restarts int `json:"restarts,omitempty"`
-	// Enabled means that the service starts with the machine.
-	Enabled bool `json:"enabled,omitempty"`
-	// ByHand means that no other unit starts the service, not even a device.
-	ByHand bool `json:"by_hand,omitempty"`
+	// Enabled means that the service or its socket starts with the machine. BySocket means that only the socket does.
+	Enabled  bool `json:"enabled,omitempty"`
+	BySocket bool `json:"by_socket,omitempty"`
+	// NetworkSocket is the socket that now listens to the network for the service, or "". Any client can then start the service.
+	NetworkSocket string `json:"-"`
 	// OnDemand means that a socket, a timer or a client starts the service when it is needed.
 	OnDemand bool `json:"on_demand,omitempty"`
 	// Task means that the service is expected to end: it runs once, or belongs to a login.
@@ -52,6 +53,14 @@ func (s Service) Daemon() bool { return !s.Task && (s.Enabled || !s.OnDemand) }
 // Down reports whether a daemon that was running has stopped for a reason other than being idle or removed.
 func (s Service) Down() bool { return !s.Running && !s.Removed && (s.Failed || !s.OnDemand) }
 
+// Idle reports whether the service only waits until it is needed.
+func (s Service) Idle() bool {
+	return s.OnDemand && !s.Running && !s.Starting && !s.Failed && !s.Removed
+}
+
+// IsSocket reports whether the unit is a socket.
+func (s Service) IsSocket() bool { return strings.HasSuffix(s.Name, socketSuffix) }
+
 // HasSystemd reports whether the machine has booted with systemd.
 func (s *System) HasSystemd() bool { return s.Exists("run/systemd/system") }
 
@@ -59,14 +68,15 @@ func systemctl(ctx context.Context, args ...string) (string, error) {
 	return process.Ask(ctx, process.Question{Argv: append([]string{"systemctl", "--no-pager"}, args...), Timeout: systemctlTime})
 }
 
-// Services returns the services that systemd has loaded, and those that are named, by each of their
+// Services returns the services and sockets that systemd has loaded, and those that are named, by each of their
 // names. It returns none on a machine without systemd.
 func (s *System) Services(ctx context.Context, named ...string) (map[string]Service, error) {
 	if !s.HasSystemd() {
 		return map[string]Service{}, nil
 	}
-	const properties = "Id,Names,LoadState,ActiveState,SubState,Type,Job,NRestarts,WantedBy,RequiredBy,TriggeredBy,Transient,StopWhenUnneeded,BusName,Restart,RestartPreventExitStatus,Result,ExecMainStatus"
-	out, err := systemctl(ctx, slices.Concat([]string{"show", "--all", "--property=" + properties, "--", "*.service"}, named)...)
+	const properties = "Id,Names,LoadState,ActiveState,SubState,Type,Job,NRestarts,WantedBy,RequiredBy,TriggeredBy,Transient,StopWhenUnneeded," +
+		"BusName,Restart,RestartPreventExitStatus,Result,ExecMainStatus,Triggers,Accept,Listen"
+	out, err := systemctl(ctx, slices.Concat([]string{"show", "--all", "--property=" + properties, "--", "*.service", "*" + socketSuffix}, named)...)
 	return parseServices(out), err
 }
 
@@ -101,39 +111,64 @@ func (s *System) NeedsReload(ctx context.Context, unit string) bool {
 // endsByItself matches the services that look like daemons, and end when their work is done.
 var endsByItself = regexp.MustCompile(`-wait-online\.service$|^user@|^cloud-init`)
 
+// unitProperties has what systemctl show says of a unit. The addresses of a socket are joined by spaces.
+type unitProperties map[string]string
+
 // parseServices reads the output of systemctl show: lines of KEY=VALUE, and an empty line after each unit.
 func parseServices(out string) map[string]Service {
-	all := map[string]Service{}
+	units := map[string]unitProperties{}
 	for unit := range strings.SplitSeq(out, "\n\n") {
-		is := map[string]string{}
+		is := unitProperties{}
 		for line := range strings.Lines(unit) {
 			key, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+			if key == "Listen" {
+				value = is[key] + " " + value
+			}
 			is[key] = value
 		}
-		name := is["Id"]
-		if !strings.HasSuffix(name, ".service") {
+		units[is["Id"]] = is
+	}
+	all := map[string]Service{}
+	for name, is := range units {
+		var s Service
+		switch {
+		case strings.HasSuffix(name, ".service"):
+			s = is.service()
+			s.addSockets(units)
+		case strings.HasSuffix(name, socketSuffix):
+			s = is.socket(units)
+		default:
 			continue
 		}
-		restarts, _ := strconv.Atoi(is["NRestarts"]) // systemd before 235 does not count
-		crashed := strings.HasPrefix(is["SubState"], "auto-restart")
-		s := Service{
-			Name: name, Restarts: restarts, Retrying: crashed, Removed: is["LoadState"] == "not-found",
-			Running:  is["ActiveState"] == "reloading" || (is["ActiveState"] == "active" && is["SubState"] != "exited"),
-			Failed:   is["ActiveState"] == "failed" || crashed,
-			Starting: !crashed && (is["ActiveState"] == "activating" || is["ActiveState"] == "deactivating" || strings.Trim(is["Job"], "0") != ""),
-			Enabled:  strings.Contains(is["WantedBy"]+is["RequiredBy"], ".target") || strings.Contains(is["WantedBy"]+is["RequiredBy"], ".service"),
-			Task:     is["Type"] == "oneshot" || is["Transient"] == "yes" || endsByItself.MatchString(name),
-		}
-		s.EndedWell = (crashed && is["Result"] == "success") || (is["ActiveState"] == "failed" && is["ExecMainStatus"] == terminatedStatus)
-		s.ByHand = is["WantedBy"]+is["RequiredBy"] == ""
-		permanent := s.Enabled && is["Restart"] == "always" && is["RestartPreventExitStatus"] == "" // Docker is, despite its socket; snapd is not
-		s.OnDemand = (is["TriggeredBy"] != "" && !permanent) || is["StopWhenUnneeded"] == "yes" || (is["BusName"] != "" && !s.Enabled)
 		all[name] = s
 		for alias := range strings.FieldsSeq(is["Names"]) {
 			all[alias] = s
 		}
 	}
 	return all
+}
+
+// isWantedBy reports whether a unit of a type, such as ".target", starts this one.
+func (is unitProperties) isWantedBy(unitType string) bool {
+	return strings.Contains(is["WantedBy"]+is["RequiredBy"], unitType)
+}
+
+// service describes a unit without regard to others.
+func (is unitProperties) service() Service {
+	restarts, _ := strconv.Atoi(is["NRestarts"]) // systemd before 235 does not count
+	crashed := strings.HasPrefix(is["SubState"], "auto-restart")
+	s := Service{
+		Name: is["Id"], Restarts: restarts, Retrying: crashed, Removed: is["LoadState"] == "not-found",
+		Running:  is["ActiveState"] == "reloading" || (is["ActiveState"] == "active" && is["SubState"] != "exited"),
+		Failed:   is["ActiveState"] == "failed" || crashed,
+		Starting: !crashed && (is["ActiveState"] == "activating" || is["ActiveState"] == "deactivating" || strings.Trim(is["Job"], "0") != ""),
+		Enabled:  is.isWantedBy(".target") || is.isWantedBy(".service"),
+		Task:     is["Type"] == "oneshot" || is["Transient"] == "yes" || endsByItself.MatchString(is["Id"]),
+	}
+	s.EndedWell = (crashed && is["Result"] == "success") || (is["ActiveState"] == "failed" && is["ExecMainStatus"] == terminatedStatus)
+	permanent := s.Enabled && is["Restart"] == "always" && is["RestartPreventExitStatus"] == "" // Docker is, despite its socket; snapd is not
+	s.OnDemand = (is["TriggeredBy"] != "" && !permanent) || is["StopWhenUnneeded"] == "yes" || (is["BusName"] != "" && !s.Enabled)
+	return s
 }
 
 // UnitsChanged returns a time that changes when a unit starts or stops, and when one is enabled in the usual way.

@@ -10,12 +10,17 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"redflag/agent/host/system"
+	"redflag/internal/base/backoff"
 )
 
 // containerPrefix begins the name of a container's workload. No unit has a space in its name.
 const containerPrefix = "container "
+
+// bootTime limits AwaitBoot, because some services never finish starting.
+const bootTime = time.Minute
 
 // Machine is what has workloads.
 type Machine interface {
@@ -23,7 +28,8 @@ type Machine interface {
 	Containers(ctx context.Context, expected ...string) (map[string]system.Container, error)
 }
 
-// Workload is a service, or a container in the terms of a service. Its name is like "web.service" or "container db".
+// Workload is a service, a socket, or a container in the terms of a service. Its name is like "web.service" or "container db".
+// A container is Enabled if its engine, its unit or the agent starts it after the agent's reboot.
 type Workload struct {
 	system.Service
 
@@ -37,7 +43,8 @@ type Workload struct {
 	id   string // of a container
 	gone bool   // a container is missing, and so are all others of its engine
 
-	exitCode int // of a container
+	exitCode int  // of a container
+	byAgent  bool // see Snapshot.LeftToAgent
 }
 
 // stoppedBySignal are the exit codes of a container that SIGINT, SIGKILL or SIGTERM has ended.
@@ -80,11 +87,11 @@ func (r *Record) Look(ctx context.Context, m Machine) (Snapshot, error) {
 	if err != nil {
 		now.EngineErr = fmt.Errorf("the container engine does not answer: %w", err)
 	}
-	docker, hasUnit := now.All["docker.service"]
+	docker, hasUnit := now.All[DockerUnit]
 	hasContainers := map[string]bool{}
 	for _, id := range slices.Sorted(maps.Keys(containers)) {
 		w := ofContainer(id, containers[id])
-		w.Enabled = !w.Task && w.Engine == "docker" && (docker.Enabled || !hasUnit) // Podman has no daemon that would start them
+		now.findStarter(&w, containers[id].Unit)
 		now.All[w.Name] = w
 		hasContainers[w.Engine] = true
 	}
@@ -151,6 +158,18 @@ func (s Snapshot) Booting() bool {
 		}
 	}
 	return false
+}
+
+// AwaitBoot returns once systemd has started its services, and at the latest after bootTime.
+func AwaitBoot(ctx context.Context, m Machine) {
+	ctx, cancel := context.WithTimeout(ctx, bootTime)
+	defer cancel()
+	for {
+		now, _ := new(Record).lookAtServices(ctx, m) // the checks report a systemd that does not answer
+		if !now.Booting() || !backoff.Sleep(ctx, time.Second) {
+			return
+		}
+	}
 }
 
 // Restarts returns how often each workload has restarted by itself, for those of which that may be a loop.
