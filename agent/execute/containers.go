@@ -2,17 +2,12 @@ package execute
 
 import (
 	"context"
-	"time"
 
-	"redflag/agent/host/process"
 	"redflag/agent/host/workloads"
 	"redflag/agent/journal"
 	"redflag/api"
 	"redflag/internal/base/telemetry"
 )
-
-// containerStartTime is how long Podman may take to start a container.
-const containerStartTime = 2 * time.Minute
 
 // recordContainers records the running containers that only the agent would start after a reboot. A patch set needs the record
 // from its first step on, because its rollback, a trial boot or a power cut may also reboot the machine.
@@ -42,8 +37,7 @@ func (e *Executor) startContainersAfterBoot(t *task) {
 	}
 	workloads.AwaitBoot(t.agent, e.system) // their volumes may be on a file server, and a unit may be starting them
 	for _, name := range t.Containers.Names {
-		start := []string{e.system.EngineProgram("podman"), "start", "--", name}
-		if _, err := process.Ask(t.agent, process.Question{Argv: start, Timeout: containerStartTime}); err != nil {
+		if err := e.engine.StartContainer(t.agent, "podman", "start", name); err != nil {
 			t.log.Warn("container not started after the reboot", "name", name, telemetry.KeyError, err)
 		}
 	}

@@ -92,13 +92,22 @@ func inStartOrder(r *workloads.Record) []workloads.Workload {
 func (e *Engine) restartWorkload(ctx context.Context, w workloads.Workload) error {
 	switch {
 	case w.Engine != "":
-		argv := []string{e.Host.Machine.EngineProgram(w.Engine), "restart", "--", w.Container()}
-		_, err := process.Ask(ctx, process.Question{Argv: argv, Timeout: startTime})
-		return err
+		return e.StartContainer(ctx, w.Engine, "restart", w.Container())
 	case w.Enabled: // the rollback may have restored an earlier unit file, which systemd does not notice
 		return errors.Join(ReloadUnits(ctx, startTime), RestartUnit(ctx, w.Name, startTime))
 	}
 	return nil
+}
+
+// StartContainer has an engine "start" or "restart" a container. Podman gets a scope of its own, because the process that
+// watches the container could otherwise stay in the agent's service, and be killed with it.
+func (e *Engine) StartContainer(ctx context.Context, engine, verb, name string) error {
+	argv := []string{e.Host.Machine.EngineProgram(engine), verb, "--", name}
+	if engine == "podman" && e.Host.Machine.HasSystemd() {
+		argv = append([]string{"systemd-run", "--scope", "--quiet", "--collect", "--"}, argv...)
+	}
+	_, err := process.Ask(ctx, process.Question{Argv: argv, Timeout: startTime})
+	return err
 }
 
 // DescribeRecovery waits until the services and containers that an update had stopped run again. It returns a sentence that

@@ -57,6 +57,7 @@ func TestPodmanAfterAReboot(t *testing.T) {
 		s.awaitEnd(api.RolloutDone)
 		boot := s.canary.Must("cat /boot-id")
 		require.NotEqual(t, "1", boot)
+		require.NotContains(t, s.canary.Must("for pid in $(podman inspect --format '{{.State.ConmonPid}}' db till); do cat /proc/$pid/cgroup; done"), "redflag-agent")
 		require.Equal(t, "db till", s.canary.Must(running))
 
 		s.canary.Must("podman stop db")
