@@ -13,9 +13,11 @@ var ErrWrongMachine = errors.New("signed for other machines")
 
 // Machine describes a machine, for comparison with the constraints of a target.
 type Machine struct {
-	OS, Arch  string
-	Labels    map[string]string
-	Installed string // version of the artifact; empty for none
+	OS, Arch string
+	// SystemArch is a second architecture whose programs run here: that of a 32-bit system with a 64-bit agent.
+	SystemArch string
+	Labels     map[string]string
+	Installed  string // version of the artifact; empty for none
 }
 
 // HardwareLabel is the label that holds the hardware model of an agent.
@@ -27,6 +29,9 @@ func (t *Target) AppliesTo(m Machine) error {
 	f := t.Custom.For
 	if f == nil {
 		return nil
+	}
+	if m.SystemArch != "" && slices.Contains(f.Arch, m.SystemArch) {
+		m.Arch = m.SystemArch
 	}
 	for _, c := range []struct {
 		what string

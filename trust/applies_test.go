@@ -41,6 +41,12 @@ func TestAppliesTo(t *testing.T) {
 		}
 		require.ErrorIs(t, err, trust.ErrWrongMachine, what)
 	}
+	pi := machine
+	pi.SystemArch = "arm"
+	for arch, ok := range map[string]bool{"arm": true, "arm64": true, "amd64": false} {
+		target := trust.Target{Custom: api.TargetCustom{For: &api.TargetFor{Arch: []string{arch}}}}
+		require.Equal(t, ok, target.AppliesTo(pi) == nil, arch)
+	}
 	fresh := machine
 	fresh.Installed = ""
 	target := trusttest.Target("app", "3.0.0", "app", []byte("x"), infoHash, 1<<18)

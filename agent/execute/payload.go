@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"redflag/agent/fetch"
+	"redflag/agent/host/system"
 	"redflag/agent/host/versions"
 	"redflag/agent/journal"
 	"redflag/api"
@@ -126,7 +127,7 @@ func (e *Executor) machineFor(artifact string) (trust.Machine, error) {
 	if err != nil {
 		return trust.Machine{}, err
 	}
-	out := trust.Machine{OS: m.OS, Arch: m.Arch, Labels: m.Labels}
+	out := trust.Machine{OS: m.OS, Arch: m.Arch, SystemArch: new(system.System).Arch(), Labels: m.Labels}
 	if cur, err := e.versions.Current(artifact); err == nil && cur != nil && !cur.IsFirstBinary() {
 		out.Installed = cur.Version
 	}
