@@ -50,6 +50,8 @@ contents:
     dst: /usr/lib/systemd/system/redflag-patches.service
   - src: packaging/redflag-patches.timer
     dst: /usr/lib/systemd/system/redflag-patches.timer
+  - src: packaging/redflag-users.service
+    dst: /usr/lib/systemd/system/redflag-users.service
   # Not agent.yaml and node.yaml themselves: a unit starts as soon as its file exists.
   - {dst: /etc/redflag, type: dir}
   - {dst: /etc/redflag/policies, type: dir}

@@ -24,6 +24,7 @@ const (
 	StandbyUnit  = "redflag-standby.service"
 	PatchesUnit  = "redflag-patches.service"
 	PatchesTimer = "redflag-patches.timer"
+	UsersUnit    = "redflag-users.service"
 	AgentSystem  = "redflag-agent-system.conf"
 
 	// The scripts for machines without systemd.

@@ -1,9 +1,11 @@
 package packaging
 
 import (
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -16,7 +18,7 @@ import (
 // units name one that only an installed package brings.
 func TestUnitsVerify(t *testing.T) {
 	tier.Programs(t, "systemd-analyze")
-	for _, name := range []string{AgentUnit, NodeUnit, BackupUnit, BackupTimer, NotifyUnit, StandbyUnit, PatchesUnit, PatchesTimer} {
+	for _, name := range []string{AgentUnit, NodeUnit, BackupUnit, BackupTimer, NotifyUnit, StandbyUnit, PatchesUnit, PatchesTimer, UsersUnit} {
 		unit, err := Unit(name, "/bin/true")
 		require.NoError(t, err)
 		require.NotContains(t, unit, packagedBinary)
@@ -51,4 +53,25 @@ func TestDropInLiftsTheWholeSandbox(t *testing.T) {
 		}
 	}
 	require.Greater(t, options, 15)
+}
+
+// With SELinux, systemd may create a state directory, but neither move one nor change the owner of the files in it.
+func TestSystemdNeedNotChangeFilesThatRootHasWritten(t *testing.T) {
+	names, err := fs.Glob(files, "*.service")
+	require.NoError(t, err)
+	for _, name := range names {
+		unit, err := Unit(name, packagedBinary)
+		require.NoError(t, err)
+		require.NotContains(t, unit, "\nDynamicUser=", name)
+		if name != NodeUnit && name != PatchesUnit {
+			continue
+		}
+		require.NotRegexp(t, `(?m)^(State|Cache)Directory=`, unit)
+		user := regexp.MustCompile(`(?m)^User=(.+)$`).FindStringSubmatch(unit)
+		require.NotNil(t, user, name)
+		require.Contains(t, unit, " own-directory "+user[1]+" /var/lib/"+strings.TrimSuffix(name, ".service")+"\n")
+		users, err := Unit(UsersUnit, packagedBinary)
+		require.NoError(t, err)
+		require.Contains(t, users, "'u "+user[1]+" ")
+	}
 }

@@ -55,7 +55,7 @@ func joinsAfterAFalseStart(you, us1 *machine) {
 	const install = "redflag node install-service --mesh-advertise us1.example.org"
 	us1.run(install)
 	join := install + " --region us-east --join eu1.example.org --token - <<<" + tokenIn(you.run("redflag token create --kind node"))
-	const data = "/var/lib/private/redflag-node"
+	const data = "/var/lib/redflag-node"
 	require.Contains(you.t, us1.run("! "+join), "move "+data+" away")
 	us1.run("systemctl stop redflag-node; mv " + data + " former-cluster")
 	us1.run(join)
@@ -102,7 +102,7 @@ func losesNodes(you, eu1, us1, third *machine) {
 	you.awaitNode("ap-1", "voter")
 	p.through("remove_dead_after", you)
 
-	eu1.run("systemctl stop redflag-node; rm -r /var/lib/private/redflag-node/*")
+	eu1.run("systemctl stop redflag-node; rm -r /var/lib/redflag-node/*")
 	you.run("export REDFLAG_SERVER=https://us1.example.org:7421")
 	you.await(hurry, ".")
 	token := tokenIn(p.through("--kind node", you))
@@ -127,7 +127,7 @@ func losesNodes(you, eu1, us1, third *machine) {
 	start := regexp.MustCompile(`sudo redflag node install-service .*`)
 	us1.run(start.FindString(you.open("backup.md").skipTo("sudo redflag snapshot restore").through("restore", us1)))
 	you.awaitNode("us1", "leader")
-	us1.run("systemctl stop redflag-node; rm -r /var/lib/{,private/}redflag-node /etc/redflag/node.yaml")
+	us1.run("systemctl stop redflag-node; rm -r /var/lib/redflag-node /etc/redflag/node.yaml")
 	restored := you.open("backup.md").skipTo("sudo redflag restore").through("restore", us1)
 	us1.run(start.FindString(restored))
 	you.awaitNode("us1", "leader")

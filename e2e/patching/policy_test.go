@@ -28,7 +28,7 @@ func TestPatchDayRunsItself(t *testing.T) {
 	r.Must("apt-get -q update && apt-get -qy install web")
 	r.Write("/etc/apt/apt.conf.d/99no-unattended", `APT::Periodic::Update-Package-Lists "0";`, 0o644)
 
-	for _, name := range []string{packaging.PatchesUnit, packaging.PatchesTimer} {
+	for _, name := range []string{packaging.UsersUnit, packaging.PatchesUnit, packaging.PatchesTimer} {
 		r.Write("/usr/lib/systemd/system/"+name, harness.Must(packaging.Unit(name, "/usr/bin/redflag")), 0o644)
 	}
 	r.Write("/etc/systemd/system/"+packaging.PatchesTimer+".d/soon.conf", "[Timer]\nOnActiveSec=1s\nAccuracySec=1s\n", 0o644)

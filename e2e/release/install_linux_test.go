@@ -35,10 +35,9 @@ timeout 60 redflag rollout create app --version 1 --to all --watch
 grep payload /var/lib/redflag-agent/artifacts/app/current/app.bin
 `
 
-func TestMakeInstallRunsTheMainJob(t *testing.T) {
-	t.Parallel()
-	tier.Root(t)
-	install := makeInstall(t)
+// ownNetwork returns the path of a new network namespace, in which a node can have its usual ports.
+func ownNetwork(t *testing.T) string {
+	t.Helper()
 	lab, err := netlab.New()
 	if err != nil {
 		tier.Missing(t, err)
@@ -48,7 +47,14 @@ func TestMakeInstallRunsTheMainJob(t *testing.T) {
 	require.NoError(t, err)
 	host, err := network.Host(netlab.Link{})
 	require.NoError(t, err)
-	m := machine{systemdtest.Boot(t, systemdtest.Config{Name: "eu1", Network: "/run/netns/" + host.NS, Shared: []string{checkout}}), t}
+	return "/run/netns/" + host.NS
+}
+
+func TestMakeInstallRunsTheMainJob(t *testing.T) {
+	t.Parallel()
+	tier.Root(t)
+	install := makeInstall(t)
+	m := machine{systemdtest.Boot(t, systemdtest.Config{Name: "eu1", Network: ownNetwork(t), Shared: []string{checkout}}), t}
 	m.run(install)
 	m.run(mainJob)
 	require.Equal(t, "/usr/local/lib/systemd/system/redflag-agent.service", m.run("systemctl show --value -p FragmentPath redflag-agent"))

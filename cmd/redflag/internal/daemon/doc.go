@@ -2,11 +2,15 @@
 // work on their files, such as backups.
 package daemon
 
-import "github.com/spf13/cobra"
+import (
+	"slices"
+
+	"github.com/spf13/cobra"
+)
 
 // Commands returns the commands that this package adds to the root.
 func Commands() []*cobra.Command {
-	return append([]*cobra.Command{
+	return slices.Concat([]*cobra.Command{
 		newNodeCommand(), newAgentCommand(), newNotifyCommand(), newBackupCommand(), newRestoreCommand(), newSnapshotCommand(), newDemoCommand(), newAptMethod(),
-	}, newPluginCommands()...)
+	}, newPluginCommands(), unitCommands())
 }

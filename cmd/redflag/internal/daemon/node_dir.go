@@ -28,7 +28,7 @@ func addNodeDirFlag(cmd *cobra.Command) func() string {
 	}
 }
 
-// privateDataDir is where systemd keeps the service's data, once the service has run. serviceDataDir is then a link to it.
+// privateDataDir has the data of a service that was first started with DynamicUser. serviceDataDir is then a link to it.
 const privateDataDir = "/var/lib/private/redflag-node"
 
 // serviceState returns the directory that the service will use at its next start, also if somebody has deleted only

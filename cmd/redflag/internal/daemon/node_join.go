@@ -28,7 +28,7 @@ func joinCluster(cmd *cobra.Command, cfg node.Config) error {
 	if err := systemctl(cmd.Context(), "stop", packaging.NodeUnit); err != nil { // it may be trying with other values
 		return err
 	}
-	// systemd gives the new files to the service's user only if that user does not own the directory.
+	// The next start gives the new files to the service's user only if that user does not own the directory.
 	if err := os.Chown(cfg.DataDir, 0, 0); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}

@@ -44,7 +44,7 @@ func startNode(ctx context.Context, values map[string]any) error {
 
 // ensureUnits provides the units of the node and its backup.
 func ensureUnits(ctx context.Context) error {
-	for _, name := range []string{packaging.NodeUnit, packaging.BackupUnit, packaging.BackupTimer} {
+	for _, name := range []string{packaging.UsersUnit, packaging.NodeUnit, packaging.BackupUnit, packaging.BackupTimer} {
 		if err := ensureUnit(ctx, name); err != nil {
 			return err
 		}

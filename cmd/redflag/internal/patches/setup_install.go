@@ -24,7 +24,7 @@ func (st stage) writeInstaller() error {
 	if err := st.write(stagedScript, installScript); err != nil {
 		return err
 	}
-	for _, name := range []string{packaging.PatchesUnit, packaging.PatchesTimer, packaging.NotifyUnit} {
+	for _, name := range []string{packaging.UsersUnit, packaging.PatchesUnit, packaging.PatchesTimer, packaging.NotifyUnit} {
 		unit, err := packaging.Unit(name, "@REDFLAG@")
 		if err != nil {
 			return err

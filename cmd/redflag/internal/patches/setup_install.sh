@@ -46,7 +46,7 @@ test_mail() {
 }
 
 umask 022
-for unit in redflag-patches.service redflag-patches.timer redflag-notify.service; do
+for unit in redflag-users.service redflag-patches.service redflag-patches.timer redflag-notify.service; do
 	systemctl cat "$unit" >/dev/null 2>&1 && continue
 	find_redflag
 	sed "s|@REDFLAG@|$binary|" "$unit" >"$etc/systemd/system/$unit"
@@ -56,7 +56,7 @@ systemctl daemon-reload
 
 mkdir -p "$etc/redflag/policies"
 [ -d "$state" ] || install -d -m 700 "$state"
-owner=$(stat -L -c %u:%g "$state") # systemd chooses it at the first run
+owner=$(stat -L -c %u:%g "$state") # root, until the first run gives everything to the timer's user
 if [ -d timer/keys ]; then
 	install -d -m 700 "$state/keys"
 	chown "$owner" "$state/keys"
