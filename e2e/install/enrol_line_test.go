@@ -92,12 +92,14 @@ func TestOneLineEnrols(t *testing.T) {
 	require.NoError(t, err)
 	require.Less(t, compressed, len(binary)*3/5)
 	r.Must("truncate --size 1M " + part) // left by an interrupted download
+	r.Write("/etc/sudoers.d/red-hat", "Defaults secure_path=/sbin:/bin:/usr/sbin:/usr/bin\n", 0o440)
 	paste(lines.Curl, r.Agent+"-curl", "/etc/systemd/system/")
+	require.Contains(t, r.Must("sudo redflag agent status"), r.Agent+"-curl")
 	require.Equal(t, sum+"  /usr/local/bin/redflag", r.Must("sha256sum /usr/local/bin/redflag*"))
 	require.Contains(t, r.Must(lines.Curl), "enrolled already as "+r.Agent+"-curl")
 
 	r.Must("set -e; sudo() { \"$@\"; }\n" + strings.Join(harness.ShBlocks(t, harness.Repository+"/docs/operations/uninstall.md"), ""))
-	require.Empty(t, r.Must("find /etc /usr/local/bin /var/lib -maxdepth 4 -name '*redflag*'"))
+	require.Empty(t, r.Must("find /etc /usr/bin /usr/local/bin /var/lib -maxdepth 4 -name '*redflag*'"))
 	refused(lines.Curl, "no uses left")
 }
 

@@ -29,10 +29,13 @@ END
 # field NAME prints a field of the node's answer.
 field() { sed -n 's/.*"'"$1"'":"\([^"]*\)".*/\1/p' answer; }
 
+# Raspberry Pi OS runs a 32-bit system on a 64-bit kernel. BusyBox has no getconf.
+has_32_bits() { test "$(getconf LONG_BIT 2>/dev/null)" = 32; }
+
 architecture() {
   case $(uname -m) in
     x86_64) echo amd64 ;;
-    aarch64) echo arm64 ;;
+    aarch64) if has_32_bits; then echo arm; else echo arm64; fi ;;
     armv*) echo arm ;;
     i?86) echo 386 ;;
     *) uname -m ;;
@@ -57,6 +60,14 @@ compare() {
   esac
 }
 
+# append adds the rest of a path to a file, and fails if curl does. AppArmor may let curl write only to
+# temporary directories and to pipes.
+append() {
+  : >>"$2"
+  rm -f answer
+  { get "$1" --fail --progress-bar --continue-at $(($(wc -c <"$2"))) && : >answer; } | cat >>"$2" && test -e answer
+}
+
 # download continues where an earlier attempt has stopped: on a thin link it can take an hour.
 download() {
   from=binaries/linux-$(architecture)
@@ -75,7 +86,7 @@ download() {
   (umask 022 && mkdir -p "${binary%/*}")
   echo "Fetching $binary from $node." >&2
   tries=0
-  until complete || get "$from" --fail --progress-bar --continue-at - --output "$part"; do
+  until complete || append "$from" "$part"; do
     tries=$((tries + 1))
     test $tries -lt 10 || fail "the download has failed $tries times" "paste the command again to continue it"
     sleep $tries
@@ -91,8 +102,21 @@ download() {
   rm -f "$binary".*.part
 }
 
+# On Red Hat's systems, sudo does not look in /usr/local/bin. "redflag agent uninstall" removes the link.
+link_for_sudo() {
+  command -v sudo >/dev/null || return 0
+  sudo -n sh -c 'command -v redflag' </dev/null >/dev/null 2>&1 || ln -s "$binary" /usr/bin/redflag 2>/dev/null ||
+    printf 'warning: %s\n  next: %s\n' "sudo may not find redflag" "type: sudo $binary" >&2
+}
+
 test "$(uname -s)" = Linux || fail "this command is for Linux" "install the release for $(uname -s)"
 test "$(id -u)" = 0 || fail "only root can install the agent" "put sudo in front of sh, as in: ssh MACHINE sudo sh < enrol.sh"
+case $(uname -m) in
+  armv[3-6]*) # somebody may have built the program for it
+    PATH=$PATH:${binary%/*} redflag version >/dev/null 2>&1 ||
+      fail "RedFlag needs an ARMv7 processor or newer, and this machine has $(uname -m)" "use a newer board, such as a Raspberry Pi 2 or Zero 2"
+    ;;
+esac
 if installed=$(command -v redflag || command -v $binary); then
   binary=$installed
   "$binary" agent enrol --help | grep -q 'agent enrol ' ||
@@ -106,4 +130,5 @@ if installed=$(command -v redflag || command -v $binary); then
 else
   download
 fi
+link_for_sudo
 "$binary" agent enrol "$@"

@@ -15,20 +15,30 @@ import (
 	"redflag/api"
 )
 
-// fakeCurl answers with the file in $PATH that has the last name of the URL.
+// fakeCurl answers with the file in $PATH that has the last name of the URL. Like curl under AppArmor, it writes only to
+// a pipe or to its temporary directory.
 const fakeCurl = `#!/bin/sh
-to=install.sh
+to=
 for arg; do
-  case $before in -o | --output) to=$arg ;; --write-out) printf 200 ;; esac
+  case $before in -o | --output) to=$arg ;; -fsSO) to=install.sh ;; --write-out) printf 200 ;; esac
   before=$arg
 done
-cat "$PATH/${arg##*/}" >"$to"
+case $to in
+  /*) exit 23 ;;
+  "") test -p /dev/stdout && cat "$PATH/${arg##*/}" ;;
+  *) cat "$PATH/${arg##*/}" >"$to" ;;
+esac
 `
+
+func fakeUname(processor string) string {
+	return "#!/bin/sh\ntest $1 = -s && echo Linux || echo " + processor
+}
 
 func TestLineRunsOnlyTheOperatorsRelease(t *testing.T) {
 	const binary, other = "#!/bin/sh\necho ran $*\n", "#!/bin/sh\necho ran another\n"
 	type files = map[string]string
 	pinned := Release{"arm": sumOf(other), "arm64": sumOf(binary)}
+	forARM := hex.EncodeToString(sumOf(other))
 	script := Script
 	t.Cleanup(func() { Script = script })
 	for name, c := range map[string]struct {
@@ -45,23 +55,28 @@ func TestLineRunsOnlyTheOperatorsRelease(t *testing.T) {
 		"another CA":           {pinned, files{"ca": "new"}, "get a new command", false},
 		"no release":           {nil, nil, "trusts the node", true},
 		"another architecture": {Release{"arm": sumOf(other)}, nil, "for arm64, so it trusts the node", true},
-		"another binary":       {pinned, files{"linux-arm64": other, "sha256": hex.EncodeToString(sumOf(other))}, "differs from your copy", false},
+		"another binary":       {pinned, files{"linux-arm64": other, "sha256": forARM}, "differs from your copy", false},
 		"a wrong hash":         {pinned, files{"linux-arm64": other}, "damaged", false},
 		"another script":       {pinned, files{"install.sh": other}, "another release", false},
+		"a 32-bit system":      {pinned, files{"getconf": "#!/bin/sh\necho 32", "linux-arm": other, "sha256": forARM}, "ran another", true},
+		"a 64-bit system":      {pinned, files{"getconf": "#!/bin/sh\necho 64"}, "ran agent", true},
+		"ARMv7":                {pinned, files{"uname": fakeUname("armv7l"), "linux-arm": other, "sha256": forARM}, "ran another", true},
+		"ARMv6":                {pinned, files{"uname": fakeUname("armv6l")}, "needs an ARMv7 processor", false},
+		"ARMv6, the package":   {pinned, files{"uname": fakeUname("armv6l"), "redflag": "#!/bin/sh\nexit 1"}, "needs an ARMv7 processor", false},
 		"a closed port":        {pinned, files{"curl": "#!/bin/sh\nexit 7"}, "open that port", false},
 	} {
 		dir := t.TempDir()
 		Script = strings.ReplaceAll(script, "/usr/local/bin", dir)
 		all := files{
 			"ca": "CA", "install.sh": Script, "linux-arm64": binary, "sha256": hex.EncodeToString(sumOf(binary)), "curl": fakeCurl,
-			"id": "#!/bin/sh\necho 0", "uname": "#!/bin/sh\ntest $1 = -s && echo Linux || echo aarch64",
+			"id": "#!/bin/sh\necho 0", "uname": fakeUname("aarch64"),
 		}
 		maps.Copy(all, c.changed)
 		maps.DeleteFunc(all, func(_, content string) bool { return content == "" })
 		for file, content := range all {
 			require.NoError(t, os.WriteFile(filepath.Join(dir, file), []byte(content), 0o700))
 		}
-		for program := range strings.FieldsSeq("sh mktemp sha256sum cat grep mkdir chmod sync mv rm rmdir") {
+		for program := range strings.FieldsSeq("sh mktemp sha256sum cat grep mkdir chmod sync mv rm rmdir wc") {
 			path, err := exec.LookPath(program)
 			require.NoError(t, err)
 			require.NoError(t, os.Symlink(path, filepath.Join(dir, program)))
