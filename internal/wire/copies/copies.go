@@ -41,7 +41,7 @@ func (c Cause) Problem() string {
 func (c Cause) Remedy() string {
 	switch c {
 	case Unreachable:
-		return fmt.Sprintf("open %d/tcp (or the port of --swarm-listen) and %d/udp in their firewalls, for example with \"ufw allow redflag-agent\", "+
+		return fmt.Sprintf("open %[1]d/tcp (or the port of --swarm-listen) and %[2]d/udp in their firewalls, for example with \"ufw allow %[1]d/tcp; ufw allow %[2]d/udp\", "+
 			"and switch off the client isolation of a wireless network", SwarmPort, DiscoveryPort)
 	case NotTogether:
 		return "leave one machine on that gets the same updates, or give rollouts a --fetch-window in which all are on"
