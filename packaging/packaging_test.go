@@ -55,7 +55,7 @@ func TestDropInLiftsTheWholeSandbox(t *testing.T) {
 	require.Greater(t, options, 15)
 }
 
-// With SELinux, systemd may create a state directory, but neither move one nor change the owner of the files in it.
+// With SELinux, systemd may create a state directory, but neither move one nor change the owner of every file in it.
 func TestSystemdNeedNotChangeFilesThatRootHasWritten(t *testing.T) {
 	names, err := fs.Glob(files, "*.service")
 	require.NoError(t, err)

@@ -24,8 +24,11 @@ redflag keys delegate patches --patch-sets-only --public-key timer/keys/timer.pu
 redflag operator create timer --role operator --out timer/operator.json
 cp .config/redflag/keys/*.json timer/
 mv timer /var/lib/redflag-patches
-printf 'when: daily 02:00-05:00 UTC\nsecurity: true\n' >/etc/redflag/policies/nightly.yaml
-systemctl start redflag-patches`
+printf 'when: daily 02:00-05:00 UTC\nsecurity: true\n' >/etc/redflag/policies/nightly.yaml`
+
+// runTimer succeeds if a run reads its keys and logs in. It then finds no machine to patch.
+const runTimer = `: >` + systemdtest.Log + `
+systemctl start redflag-patches || grep 'no agent matches' ` + systemdtest.Log
 
 func TestNodeAndTimerHaveTheirOwnUsers(t *testing.T) {
 	t.Parallel()
@@ -45,10 +48,11 @@ func TestNodeAndTimerHaveTheirOwnUsers(t *testing.T) {
 			}
 			m := machine{systemdtest.Boot(t, config), t}
 			m.run("systemd-tmpfiles --create --prefix /var/lib/private --prefix /var/cache/private") // as a boot does
-			for _, script := range []string{install, c.before, nodeAndTimer, install, "systemctl start redflag-patches", "systemctl restart redflag-node"} {
+			for _, script := range []string{install, c.before, nodeAndTimer, runTimer, install, runTimer, "systemctl restart redflag-node"} {
 				m.run(script)
 			}
-			m.run("timeout 60 sh -c 'until redflag nodes | grep leader; do sleep 0.2; done'; systemctl start redflag-patches")
+			m.run("timeout 60 sh -c 'until redflag nodes | grep leader; do sleep 0.2; done'")
+			m.run(runTimer)
 
 			owners := func(dir string) string { return m.run("find " + dir + "/ -printf '%u:%g\\n' | sort -u") }
 			require.Equal(t, "redflag-server:redflag-server", owners("/var/lib/redflag-node"))

@@ -21,9 +21,9 @@ const (
 	maxLabel  = 4 << 10 // bytes
 )
 
-// inheritedTypes are the types that a directory has if nobody has chosen one: below /var/lib, elsewhere below /var or
-// /srv, below /mnt, below a new top directory, and on a new file system.
-var inheritedTypes = []string{"var_lib_t", "var_t", "mnt_t", "default_t", "unlabeled_t"}
+// inheritedTypes are the types that a directory has if nobody has chosen one: below /var/lib, also if systemd has created
+// it, elsewhere below /var or /srv, below /mnt, below a new top directory, and on a new file system.
+var inheritedTypes = []string{"var_lib_t", "init_var_lib_t", "var_t", "mnt_t", "default_t", "unlabeled_t"}
 
 func isEnabled(s *system.System) bool { return s.Exists("sys/fs/selinux/enforce") }
 

@@ -19,7 +19,7 @@ import (
 func unitCommands() []*cobra.Command { return []*cobra.Command{newOwnDirectory(), newSELinuxRule()} }
 
 // newOwnDirectory does the work of systemd's StateDirectory, for a directory that root may have filled. SELinux lets
-// systemd neither move such a directory nor change the owner of its files.
+// systemd neither move such a directory nor change the owner of files with certain labels, such as those from a home directory.
 func newOwnDirectory() *cobra.Command {
 	return &cobra.Command{
 		Use:     "own-directory USER DIR",
