@@ -77,18 +77,18 @@ func (ca *cache) bytesInSwarm(c api.Content) int64 {
 	return ca.stored(item.InfoHash)
 }
 
-// reserve makes room in the cache for the file c. If the cache has room for both c and its delta base b, reserve also protects b
-// from eviction. The caller must call release.
+// reserve makes room in the cache for the file c, beyond the quota if necessary. If the cache has room for both c and its delta
+// base b, reserve also protects b from eviction. The caller must call release.
 func (ca *cache) reserve(c api.Content, b *base) (release func(), err error) {
 	if b != nil && b.installed == nil && b.file.SHA256 != "" {
 		if letGo, err := ca.store.Reserve(b.file.SHA256, 1); err == nil {
-			if release, err := ca.store.Reserve(c.SHA256, c.Size); err == nil {
+			if release, err := ca.store.ReserveDownload(c.SHA256, c.Size); err == nil {
 				return func() { release(); letGo() }, nil
 			}
 			letGo()
 		}
 	}
-	return ca.store.Reserve(c.SHA256, c.Size)
+	return ca.store.ReserveDownload(c.SHA256, c.Size)
 }
 
 // add stores content from a source outside the mesh. It returns an error if the bytes do not

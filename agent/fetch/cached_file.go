@@ -152,7 +152,8 @@ func (c *cachedFile) fromDelta(ctx context.Context) (Source, error) {
 }
 
 // fromNodeOrSwarm downloads the whole file from a node of the region, or with its help from the swarm, if the file fits into the
-// site's data cap. After a failure, the next source is tried only if a command needs the file.
+// site's data cap. After a failure, the next source is tried only if a command needs the file, or if the file is too large for
+// the nodes: each machine would otherwise download a copy of its own.
 func (c *cachedFile) fromNodeOrSwarm(ctx context.Context) (from Source, err error) {
 	file := c.file
 	err = c.withinDataCap(ctx, nil, file.purpose(), c.costFromNode(file), func(ctx context.Context) error {
@@ -170,11 +171,19 @@ func (c *cachedFile) fromNodeOrSwarm(ctx context.Context) (from Source, err erro
 	switch {
 	case isFinal(ctx, err):
 		return from, err
+	case nodesLackRoom(err) && c.download.origin.Load() != nil:
 	case !c.jobs.mayWaitForLink(c.download):
 		return tryNext, gaveUpEarlyError{err}
 	}
 	c.nodeErr = err
 	return tryNext, nil
+}
+
+// nodesLackRoom reports whether a node has refused a file because of its cache, its disk, its limit on the size of files, or
+// this machine's share of its downloads.
+func nodesLackRoom(err error) bool {
+	code := api.CodeOf(err)
+	return code == api.CodeTooLarge || code == api.CodeRateLimited || api.ReasonOf(err) == api.ReasonNoRoom
 }
 
 // fromOriginOrOtherRegion gets a command's file from its origin server, or else from a node of another region. If both fail, it

@@ -207,7 +207,7 @@ func (s *sticks) has(ctx context.Context, c api.Content) bool {
 
 // hasAndFits reports whether an imported USB stick has a file, and the cache has room for it.
 func (s *sticks) hasAndFits(ctx context.Context, c api.Content) bool {
-	return c.Size <= min(s.cache.capacity(), s.cache.free()) && s.has(ctx, c)
+	return s.cache.store.Fits(c) && s.has(ctx, c)
 }
 
 // copyFile looks for a file among those that this machine or a neighbour has imported from a USB stick. It passes the file

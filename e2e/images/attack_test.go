@@ -87,6 +87,10 @@ func (m *stolenMesh) Add(context.Context, api.Content, io.Reader) error { return
 
 func (m *stolenMesh) Afford(context.Context, meter.Purpose, []fetch.Needed) error { return nil }
 
+func (m *stolenMesh) Relay(ctx context.Context, _ api.Content, _ int64, open func(context.Context) io.ReadCloser) io.ReadCloser {
+	return open(ctx)
+}
+
 func (m *stolenMesh) Quota() int64 { return 1 << 30 }
 
 // TestStolenNodeCannotChangeWhatATagNames pulls by tag with each engine, through an agent whose nodes

@@ -219,21 +219,9 @@ func outputOf(t *testing.T, env []string, name string, args ...string) string {
 // pullWithPodman pulls an image with a registries.conf, and returns its digest.
 func pullWithPodman(t *testing.T, conf, image string) string {
 	t.Helper()
-	tier.Root(t)
-	tier.Programs(t, "podman")
-	dir, err := os.MkdirTemp("", "rf-") //nolint:usetesting // podman wants a path of 50 characters at most
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	policy := filepath.Join(dir, "policy.json")
-	require.NoError(t, os.WriteFile(policy, []byte(`{"default":[{"type":"insecureAcceptAnything"}]}`), 0o600))
-	engine := filepath.Join(dir, "containers.conf") // podman wants a runtime, and does not start it for a pull
-	require.NoError(t, os.WriteFile(engine, []byte("[engine]\nruntime=\"none\"\n[engine.runtimes]\nnone=[\"/bin/true\"]\n"), 0o600))
-	podman := func(args ...string) string {
-		return outputOf(t, []string{"CONTAINERS_REGISTRIES_CONF=" + conf, "CONTAINERS_CONF=" + engine}, "podman",
-			append([]string{"--root", filepath.Join(dir, "root"), "--runroot", filepath.Join(dir, "run"), "--storage-driver", "vfs"}, args...)...)
-	}
-	podman("pull", "--signature-policy", policy, image)
-	return strings.TrimSpace(podman("image", "inspect", "--format", "{{.Digest}}", image))
+	podman := harness.NewPodman(t, nil, conf)
+	require.NoError(t, podman.Pull(t.Context(), image))
+	return harness.Must(podman.Digest(t.Context(), image))
 }
 
 // pullWithContainerd pulls an image through the agent at an address, and returns its digest.

@@ -21,6 +21,16 @@ import (
 // is given up. Reserve returns ErrNoRoom if the rest of the store cannot be evicted or the
 // content is larger than the quota.
 func (s *Store) Reserve(sha256 string, size int64) (release func(), err error) {
+	release = s.hold(sha256, size)
+	if err := s.makeRoom(size); err != nil {
+		release()
+		return nil, err
+	}
+	return release, nil
+}
+
+// hold counts content as stored, and protects it from eviction until the caller calls release.
+func (s *Store) hold(sha256 string, size int64) (release func()) {
 	reserve := func(size int64) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -33,15 +43,10 @@ func (s *Store) Reserve(sha256 string, size int64) (release func(), err error) {
 	}
 	reserve(size)
 	s.countPartial(sha256 + restrictedPart) // the partial file now counts as a part of the reservation
-	release = sync.OnceFunc(func() {
+	return sync.OnceFunc(func() {
 		reserve(-size)
 		s.countPartial(sha256, sha256+restrictedPart)
 	})
-	if err := s.makeRoom(size); err != nil {
-		release()
-		return nil, err
-	}
-	return release, nil
 }
 
 // trimInterval is the time between two calls of trim.
@@ -175,7 +180,7 @@ func (s *Store) dropPartial(missing func() int64) {
 		if missing() <= 0 {
 			return
 		}
-		if !s.isNeeded(strings.TrimSuffix(name, restrictedPart)) {
+		if content := strings.TrimSuffix(name, restrictedPart); !s.isNeeded(content) && !s.isExcess(content) {
 			_ = os.Remove(s.Partial(name))
 			s.countPartial(name)
 		}
@@ -185,16 +190,18 @@ func (s *Store) dropPartial(missing func() int64) {
 // updateUsage runs f, which changes the item or the reservation of content, and then adjusts s.used by the
 // difference. The caller must hold mu, unless the store is still being opened.
 func (s *Store) updateUsage(sha256 string, f func()) {
-	bytes := func() int64 {
-		if item := s.items[sha256]; item != nil {
-			return item.Size // an item counts in full, even while it is being fetched
-		}
-		return max(s.reserved[sha256], s.partial[sha256])
-	}
-	before := bytes()
+	before := s.usage(sha256)
 	f()
-	s.used += bytes() - before
+	s.used += s.usage(sha256) - before
 	s.cfg.Changes.Notify()
+}
+
+// usage returns the bytes of the item, the reservation or the partial file with a name. The caller must hold mu.
+func (s *Store) usage(name string) int64 {
+	if item := s.items[name]; item != nil {
+		return item.Size // an item counts in full, even while it is being fetched
+	}
+	return max(s.reserved[name], s.partial[name])
 }
 
 func (s *Store) isReserved(sha256 string) bool {
@@ -210,10 +217,8 @@ func (s *Store) makeRoom(size int64) error {
 	if size > quota {
 		return fmt.Errorf("%w: %s, and the quota is %s", ErrNoRoom, api.Bytes(size), api.Bytes(quota))
 	}
-	missing := func() int64 {
-		used, _ := s.Used()
-		return max(used-quota, size-s.cfg.Free())
-	}
+	s.trimExcess(size)
+	missing := func() int64 { return max(s.usedOfQuota()-quota, size-s.cfg.Free()) }
 	s.dropPartial(missing)
 	if missing() <= 0 {
 		return nil
@@ -259,15 +264,15 @@ const (
 )
 
 // evictable returns the items that are not needed now, in three lists in the order of eviction: items that were not
-// used for baseAge, the other items, and the pinned bases of future deltas.
+// used for baseAge, the other items, and the pinned bases of future deltas. It leaves excess content to trimExcess.
 func (s *Store) evictable(quota int64) (idle, recent, bases []Item) {
-	used, _ := s.Used()
+	used := s.usedOfQuota()
 	items := s.Items()
 	room := (used + min(quota-used, s.cfg.Free())) / baseShare                          // the disk may be smaller than the quota
 	slices.SortFunc(items, func(a, b Item) int { return b.LastUse.Compare(a.LastUse) }) // the newest bases are pinned
 	for _, item := range items {
 		switch isBase := s.cfg.IsBase != nil && s.cfg.IsBase(item.SHA256); {
-		case s.isNeeded(item.SHA256):
+		case s.isNeeded(item.SHA256), s.isExcess(item.SHA256):
 		case isBase && s.cfg.PinBases && item.Size <= room:
 			bases = append(bases, item)
 			room = room - item.Size

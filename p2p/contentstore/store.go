@@ -77,6 +77,8 @@ type Store struct {
 	cfg Config
 	log hclog.Logger
 
+	admitting sync.Mutex // held by ReserveDownload, before mu
+
 	mu     sync.Mutex
 	items  map[string]*Item // by SHA-256
 	byInfo map[string]*Item // large contents by info hash
@@ -85,6 +87,8 @@ type Store struct {
 	reserved map[string]int64
 	// partial holds the sizes of partial files that no fetch is using, by SHA-256.
 	partial map[string]int64
+	// excess holds the time of the last reservation of each content that does not count against the quota, by SHA-256.
+	excess  map[string]time.Time
 	used    int64 // bytes of all items, of reservations that have no item, and of partial files
 	evicted int64 // number of files evicted since the start
 }
@@ -134,7 +138,10 @@ func Open(cfg Config) (*Store, error) {
 	if cfg.Changes == nil {
 		cfg.Changes = new(backoff.Signal)
 	}
-	s := &Store{cfg: cfg, log: cfg.Logger, items: map[string]*Item{}, byInfo: map[string]*Item{}, reserved: map[string]int64{}, partial: map[string]int64{}}
+	s := &Store{
+		cfg: cfg, log: cfg.Logger, items: map[string]*Item{}, byInfo: map[string]*Item{},
+		reserved: map[string]int64{}, partial: map[string]int64{}, excess: map[string]time.Time{},
+	}
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create package cache: %w", err)
 	}
@@ -159,6 +166,9 @@ func (s *Store) load(f fs.DirEntry) (*Item, bool) {
 	}
 	if sum, restricted := strings.CutSuffix(f.Name(), restrictedSuffix); api.ValidSHA256(sum) {
 		return &Item{SHA256: sum, Size: info.Size(), LastUse: info.ModTime(), Restricted: restricted}, true
+	}
+	if sum, marks := strings.CutSuffix(f.Name(), excessSuffix); marks && api.ValidSHA256(sum) {
+		s.excess[sum] = info.ModTime()
 	}
 	sum, ok := strings.CutSuffix(f.Name(), recordSuffix)
 	if !ok || !api.ValidSHA256(sum) {

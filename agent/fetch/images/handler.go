@@ -40,6 +40,8 @@ type Mesh interface {
 	Image(ctx context.Context, o api.ImageObject, file fetch.File) (api.ImageDescriptor, error)
 	// Open returns content whose bytes are verified.
 	Open(ctx context.Context, file fetch.File) (io.ReadSeekCloser, error)
+	// Relay passes on what open returns, which is c from an offset, within the site's data cap.
+	Relay(ctx context.Context, c api.Content, at int64, open func(context.Context) io.ReadCloser) io.ReadCloser
 	// WaitsForLink reports whether a command needs such files, and waits for a lost link.
 	WaitsForLink(meter.Purpose) bool
 	Has(c api.Content) bool

@@ -88,6 +88,9 @@ func (b *object) Read(p []byte) (n int, err error) {
 		n, err = b.source.Read(p)
 	}
 	b.at += int64(n)
+	if errors.Is(err, contentstore.ErrHeld) { // the command ends its pull meanwhile; after an error the engine would ask the registry
+		backoff.Sleep(b.ctx, keepAlive)
+	}
 	if err != nil && !errors.Is(err, io.EOF) && b.ctx.Err() == nil {
 		telemetry.For(b.ctx, b.h.log).Warn("object not delivered", "object", b.object.URL(), "at", b.at, telemetry.KeyError, err)
 	}
@@ -100,7 +103,7 @@ func (b *object) await(p []byte) (int, error) {
 	_ = b.flush() // what the engine has not got yet, the headers first; a write to a closed connection fails later
 	if b.result == nil {
 		if b.direct && !b.h.cfg.Mirror.Has(b.content) {
-			b.source = b.remote()
+			b.source = b.h.registries.Read(b.ctx, b.object, b.at, b.content.Size)
 			return 0, nil
 		}
 		b.start()
@@ -162,9 +165,12 @@ func (b *object) use(got opened) error {
 	return nil
 }
 
-// remote reads the rest of the object from its registry. The engine verifies it.
+// remote reads the rest of the object from its registry, within the site's data cap. The engine verifies it.
 func (b *object) remote() io.ReadCloser {
-	return b.h.registries.Read(b.ctx, b.object, b.at, b.content.Size)
+	at := b.at
+	return b.h.cfg.Mirror.Relay(b.ctx, b.content, at, func(ctx context.Context) io.ReadCloser {
+		return b.h.registries.Read(ctx, b.object, at, b.content.Size)
+	})
 }
 
 // beginning returns the next bytes of the object from its registry, or none if that fails.

@@ -48,6 +48,10 @@ func (file) Close() error { return nil }
 
 func (*alone) Afford(context.Context, meter.Purpose, []fetch.Needed) error { return nil }
 
+func (*alone) Relay(ctx context.Context, _ api.Content, _ int64, open func(context.Context) io.ReadCloser) io.ReadCloser {
+	return open(ctx)
+}
+
 func (*alone) Quota() int64 { return 100_000 }
 
 func (m *alone) WaitsForLink(meter.Purpose) bool { return m.command.Load() }

@@ -18,7 +18,7 @@ func (o oversize) recent() int64 {
 	return o.Size
 }
 
-// NoteOversize records that a layer was too large for the mirror, and so has crossed the link without a ticket.
+// NoteOversize records that a layer has found no room in the mirror, so that no neighbour can copy it.
 func (l *Link) NoteOversize(size int64) {
 	if l == nil {
 		return
