@@ -29,8 +29,8 @@ func (s *Sites) bypassWarnings(st *site, described *api.Site, scans map[string]s
 		warnings = append(warnings, fmt.Sprintf("%s: in other sites, but served by a node of this one over its link; give that node and this site's machines a region of their own", some(guests)))
 	}
 	if len(small) > 0 {
-		warnings = append(warnings, fmt.Sprintf("%s: a layer of %s did not fit into the package cache, so each machine fetches it from the registry, "+
-			"and no data cap stops that; raise %s", some(small), meter.Format(largest), api.SettingAgentMirror))
+		warnings = append(warnings, fmt.Sprintf("%s: a layer of %s fitted neither into the package cache nor on the disk beside it, so each machine fetches a copy of its own; "+
+			"free disk space, or raise %s", some(small), meter.Format(largest), api.SettingAgentMirror))
 	}
 	return warnings
 }

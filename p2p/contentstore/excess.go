@@ -71,12 +71,9 @@ func (s *Store) fitsQuota(sha256 string, size int64) bool {
 func (s *Store) fitsAsExcess(sha256 string, size int64) bool {
 	room := s.cfg.Free()
 	for _, other := range s.excessByUse() {
-		switch {
-		case other == sha256:
-			room += s.bytesOf(other) // the download continues
-		case s.isNeeded(other):
+		if other != sha256 && s.isNeeded(other) {
 			room -= s.bytesOf(other)
-		default:
+		} else {
 			room += s.bytesOf(other)
 		}
 	}
@@ -87,9 +84,9 @@ func (s *Store) fitsAsExcess(sha256 string, size int64) bool {
 // free space as the excess content takes, and headroom bytes more.
 func (s *Store) trimExcess(headroom int64) {
 	for _, sha256 := range s.excessByUse() {
-		size := s.bytesOf(sha256)
-		switch expired := s.hasExpired(sha256); {
-		case s.isNeeded(sha256):
+		size, idle := s.bytesOf(sha256), s.idleTime(sha256)
+		switch expired := idle > s.lifeOf(sha256); {
+		case s.isNeeded(sha256), size == 0 && idle < trimInterval: // its reservation follows the marker
 		case size == 0, expired && s.usedOfQuota()+size <= s.cfg.Quota():
 			s.unmarkExcess(sha256)
 		case expired, s.excessBytes()+headroom > s.cfg.Free():
@@ -98,14 +95,19 @@ func (s *Store) trimExcess(headroom int64) {
 	}
 }
 
-func (s *Store) hasExpired(sha256 string) bool {
-	life := unfinishedLife
+// lifeOf returns how long excess content may stay unused.
+func (s *Store) lifeOf(sha256 string) time.Duration {
 	if item, ok := s.Get(sha256); ok && s.Ready(item) {
-		life = excessLife
+		return excessLife
 	}
+	return unfinishedLife
+}
+
+// idleTime returns how long excess content has been unused.
+func (s *Store) idleTime(sha256 string) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return time.Since(s.lastUseOfExcess(sha256)) > life
+	return time.Since(s.lastUseOfExcess(sha256))
 }
 
 // evictExcess deletes excess content with its partial files. The marker goes with the next trim.
