@@ -230,7 +230,7 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 		Replica: n.replica, Nodes: n.nodes, Presence: n.presence, Metadata: n.metadata, Meter: n.meter, NonVoter: n.cfg.NonVoter,
 		Current: n.hasObservations, Clock: n.cfg.Clock, Logger: n.log,
 	})
-	n.nodes.Behind = n.sites.Behind
+	n.nodes.Behind, n.nodes.CheckOwnVote = n.sites.Behind, n.sites.CheckOwnVote
 	n.guard = access.NewGuard(access.Config{
 		Replica: n.replica, Web: n.web, Audit: n.audit, SealingKey: n.sealingKey, Guesses: guesses, Logger: n.log,
 	})
@@ -239,7 +239,7 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 	})
 	n.members = members.New(members.Config{
 		Replica: n.replica, Nodes: n.nodes, Guard: n.guard, Audit: n.audit, Guesses: guesses, Port: n.port, Identity: n.identity, Logger: n.log,
-		Binaries: members.Binaries{Dir: filepath.Join(n.cfg.DataDir, "binaries"), RateLimits: n.rateLimits},
+		Binaries: members.Binaries{Dir: filepath.Join(n.cfg.DataDir, "binaries"), RateLimits: n.rateLimits}, CheckNewVoter: n.sites.CheckNewVoter,
 	})
 	n.port.OfferRoots(n.metadata.RootForStrangers)
 	n.search = missing.New(missing.Config{Replica: n.replica, Nodes: n.nodes, RateLimits: n.rateLimits, Logger: n.log})
@@ -280,6 +280,7 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 		Credentials: n.identity.Credentials(), RaftTimeout: n.cfg.RaftTimeout, StartedAt: n.startedAt, Clock: n.cfg.Clock, Unreachable: n.mirror.Unreachable,
 		ArchiveFailures: func() []archives.Failure { return n.deltas.ArchiveFailures() }, // n.deltas is created later
 		UnknownAgents:   n.members.UnknownHere, ImagesLeftOut: n.images.LeftOut, IssuerProblem: n.signIn.Problem, APICertProblem: n.apiCert.problem,
+		NonVoter: n.cfg.NonVoter, CheckOwnVote: n.sites.CheckOwnVote,
 		SaveVotingTerms: func() {
 			others := n.nodes.KnownAddresses(func(id string) bool { return id != n.cfg.ID })
 			n.identity.SaveVotingTerms(n.replica.Settings().Duration(api.SettingClusterRaftTimeout), others)
@@ -289,6 +290,7 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 	n.events.Own = func() []state.Finding { return append(n.health.Findings(), n.search.Findings()...) }
 	n.events.Sites = n.sites.Findings
 	n.settings = settings.New(n.replica, n.log)
+	n.settings.Check = n.sites.CheckChange
 	n.snapshots = snapshots.New(n.replica, n.audit, n.sealingKey)
 	n.leader = leader.New(leader.Config{
 		Replica: n.replica, Nodes: n.nodes, Members: n.members, Metadata: n.metadata, Rollouts: n.rollouts, Presence: n.presence, Events: n.events, Logger: n.log,

@@ -10,9 +10,9 @@ import (
 func feedsAShipFromAStick(r *reader) {
 	you, bridge := r.machine("eu1"), r.machine("bridge")
 	you.cluster()
-	you.enrol(bridge, "site=aurora")
 	p := r.open("sites.md").with("poll.idle=10m", "poll.idle=2s")
-	p.through("settings set", you)
+	p.through("settings set", you) // first, because the cap is refused for machines in the node's own network
+	you.enrol(bridge, "site=aurora")
 	you.run("head -c 3M /dev/urandom >charts.bin; redflag publish charts.bin --name charts --version 1; mkdir -p /media/stick")
 	you.run("redflag settings set maintenance.windows='" + closedDay() + " 02:00-03:00 UTC'")
 	rollout := rolloutIn(you.run("redflag rollout create charts --version 1 --to all"))

@@ -178,6 +178,9 @@ type Config struct {
 	IssuerProblem func() (text string, urgent bool)
 	// APICertProblem says what is wrong with --api-cert, or "".
 	APICertProblem func(now time.Time) (text string, expired bool)
+	// NonVoter says that this node was started without a vote. CheckOwnVote returns an error if it should have been.
+	NonVoter     bool
+	CheckOwnVote func() error
 	// ImagesLeftOut returns the number of images that this node should keep, and has no room for.
 	ImagesLeftOut func() int
 	// UnknownAgents returns the machines that poll this node in vain.

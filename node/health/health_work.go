@@ -2,6 +2,7 @@ package health
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -62,6 +63,12 @@ func checkConfig(mon *Monitor, v *healthView) Finding {
 	if len(others) > 0 {
 		return Warn(fmt.Sprintf("this node runs with --raft-timeout %s, %s", mon.cfg.RaftTimeout, strings.Join(others, ", ")),
 			"start all nodes with the same timeout; the setting cluster.raft_timeout enforces that")
+	}
+	if conflict, ok := errors.AsType[*api.Error](mon.cfg.CheckOwnVote()); ok && !mon.cfg.NonVoter {
+		if self, _ := mon.replica.State().Node(mon.replica.ID); self.NonVoter {
+			return Warn("this node stays a non-voter: "+conflict.Message, conflict.Hint)
+		}
+		return Warn(conflict.Message, conflict.Hint)
 	}
 	if why := thinLink(mon.replica.ID, v.nodes, mon.cfg.RaftTimeout, mon.downloadLimit); why != "" {
 		return Warn("this node votes, but "+why+": a voter exchanges 2 to 5 GB a month while nothing happens, and changes may have to wait for it",

@@ -34,6 +34,8 @@ type Members struct {
 	sealing *identity.SealingKeys
 	log     hclog.Logger
 
+	checkNewVoter func(node, from string) error
+
 	binaries    Binaries
 	gzipped     gzipped
 	enrolments  web.LiveRate // of all
@@ -56,7 +58,9 @@ type Config struct {
 	Port     *mesh.Port
 	Identity *identity.Identity
 	Binaries Binaries
-	Logger   hclog.Logger
+	// CheckNewVoter returns an error if a node that calls from a host:port should not join as a voter.
+	CheckNewVoter func(node, from string) error
+	Logger        hclog.Logger
 }
 
 // New returns Members.
@@ -64,6 +68,7 @@ func New(cfg Config) *Members {
 	return &Members{
 		replica: cfg.Replica, nodes: cfg.Nodes, guard: cfg.Guard, audit: cfg.Audit, guesses: cfg.Guesses, port: cfg.Port,
 		creds: cfg.Identity.Credentials(), sealing: cfg.Identity.SealingKeys(), binaries: cfg.Binaries, log: cfg.Logger,
+		checkNewVoter: cfg.CheckNewVoter,
 	}
 }
 
@@ -177,6 +182,11 @@ func (m *Members) EnrolNode(r *http.Request, req api.EnrolNodeRequest) (any, err
 	}
 	if err := m.checkLevel(&req); err != nil {
 		return nil, err
+	}
+	if !req.NonVoter {
+		if err := m.checkNewVoter(req.NodeID, r.RemoteAddr); err != nil {
+			return nil, err
+		}
 	}
 	if err := m.spend("token " + req.TokenID); err != nil {
 		return nil, err

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
 	"redflag/api"
+	"redflag/consensus"
 	"redflag/consensus/state"
 	"redflag/internal/base/backoff"
 	"redflag/internal/base/telemetry"
@@ -113,16 +115,27 @@ func (n *Nodes) AnnounceSelf(ctx context.Context) error {
 			self.Machine = "" // it follows when the log level rises
 		}
 		known, ok := st.Node(self.ID)
+		if known.NonVoter && !self.NonVoter && !n.mayVote() {
+			self.NonVoter = true // the health check says why
+			round.Within(time.Minute)
+		}
 		if !ok || known.MeshAddr != self.MeshAddr || known.Region != self.Region || known.NonVoter != self.NonVoter || known.Machine != self.Machine {
 			round.Again()
 			if err := n.announce(ctx, state.PutNode{Node: self}); err != nil {
 				n.log.Debug("address not announced", telemetry.KeyError, err)
 			}
-		} else if self.Machine == n.self.Machine {
+		} else if self.Machine == n.self.Machine && self.NonVoter == n.self.NonVoter {
 			break
 		}
 	}
 	return nil
+}
+
+// mayVote reports whether this node may turn from a non-voter into a voter. A node to which the recovery of a lost majority has
+// given a vote keeps that.
+func (n *Nodes) mayVote() bool {
+	isSelf := func(s consensus.Server) bool { return s.ID == n.self.ID }
+	return slices.ContainsFunc(n.replica.Cluster.Status().Voters, isSelf) || n.CheckOwnVote() == nil
 }
 
 func (n *Nodes) announce(ctx context.Context, moved state.PutNode) error {

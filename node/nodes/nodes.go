@@ -27,6 +27,8 @@ type Nodes struct {
 	// Behind returns "" for a node that fetches files ahead. For one that fetches only on demand, it names the link that
 	// this spares. It must be set before Nodes is shared.
 	Behind func(node string) string
+	// CheckOwnVote returns an error if this node should not become a voter. It must be set before Nodes is shared.
+	CheckOwnVote func() error
 
 	replica    *replica.Replica
 	gossip     *gossip.Gossip
@@ -57,7 +59,7 @@ type Config struct {
 // New returns Nodes.
 func New(cfg Config) *Nodes {
 	return &Nodes{
-		Behind:  func(string) string { return "" },
+		Behind: func(string) string { return "" }, CheckOwnVote: func() error { return nil },
 		replica: cfg.Replica, gossip: cfg.Gossip, http: cfg.HTTP, firstNodes: cfg.FirstNodes, self: cfg.Self, audit: cfg.Audit, log: cfg.Logger,
 	}
 }

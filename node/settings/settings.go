@@ -22,12 +22,17 @@ import (
 
 // Settings has the handlers of the routes under /v1/settings.
 type Settings struct {
+	// Check returns an error if a change would not have the effect that it states. By default it accepts every change.
+	Check func(context.Context, api.SettingsChange) error
+
 	replica *replica.Replica
 	log     hclog.Logger
 }
 
 // New returns Settings.
-func New(r *replica.Replica, log hclog.Logger) *Settings { return &Settings{replica: r, log: log} }
+func New(r *replica.Replica, log hclog.Logger) *Settings {
+	return &Settings{Check: func(context.Context, api.SettingsChange) error { return nil }, replica: r, log: log}
+}
 
 // Show returns the settings of the cluster, an agent or a node.
 func (st *Settings) Show(r *http.Request) (any, error) {
@@ -104,6 +109,9 @@ func (st *Settings) Change(r *http.Request, req api.SettingsChange) (any, error)
 		return nil, err
 	}
 	if err := web.IfMatch(r, &req.IfVersion); err != nil {
+		return nil, err
+	}
+	if err := st.Check(r.Context(), req); err != nil {
 		return nil, err
 	}
 	web.Warn(r.Context(), misleading(req)...)

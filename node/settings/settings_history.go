@@ -94,6 +94,9 @@ func (st *Settings) Undo(r *http.Request) (any, error) {
 		return nil, err
 	}
 	back := st.reverse(change)
+	if err := st.Check(r.Context(), back); err != nil {
+		return nil, err
+	}
 	before := st.decidedElsewhere(r.Context(), back)
 	res, err := st.replica.Propose(r.Context(), state.TypeEditSettings, edit)
 	if err != nil {

@@ -42,13 +42,17 @@ type report struct {
 	Unreachable []string `json:"unreachable,omitempty" cbor:"15,keyasint,omitempty"`
 	// Form is api.Link.Deltas.
 	Form deltaproto.Form `json:"form,omitempty" cbor:"16,keyasint,omitempty"`
+	// Former has the oldest first. Stayed is when the machine last polled from its network although a neighbour had left that,
+	// in Unix microseconds.
+	Former []former `json:"former,omitempty" cbor:"17,keyasint,omitempty"`
+	Stayed int64    `json:"stayed,omitempty" cbor:"18,keyasint,omitempty"`
 }
 
 func (r *report) time() time.Time { return time.UnixMicro(r.At) }
 
 // placedLike reports whether two reports give a machine and its stays the same place in a layout.
 func (r *report) placedLike(o *report) bool {
-	return r.Place == o.Place && r.counted() == o.counted() && slices.Equal(r.FreeRouters, o.FreeRouters)
+	return r.Place == o.Place && r.Stayed == o.Stayed && r.counted() == o.counted() && slices.Equal(r.FreeRouters, o.FreeRouters)
 }
 
 // counted reports whether the machine has a meter.

@@ -52,6 +52,11 @@ func NetworkOf(addr string, own []string) string {
 type machine struct {
 	api.SettingsTarget
 	place
+	// reported is the spot of its last report, and heard the time of that in Unix microseconds. See followRouters.
+	reported spot
+	heard    int64
+	former   []former
+
 	arrived int64
 	counted bool
 	free    bool // it calls the network behind its router free
@@ -64,6 +69,9 @@ func (m *machine) label() string { return m.Labels[Label] }
 
 // visits reports whether the machine has the label of one site, and is in another.
 func (m *machine) visits() bool { return m.label() != "" && m.label() != m.site && !isAway(m.site) }
+
+// resides reports whether the machine is in the site that its label names, or has no label.
+func (m *machine) resides() bool { return m.label() == "" || m.label() == m.site }
 
 func isAway(site string) bool { return strings.Contains(site, awayMark) }
 

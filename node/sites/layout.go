@@ -27,6 +27,10 @@ type layout struct {
 	settings uint64              // the version from which it was made
 	revoked  uint64              // likewise, of the list of revoked keys
 	made     time.Time
+
+	spots      map[spot]*site       // those that have a machine now
+	departures map[spot][]departure // see followRouters
+	mentioned  map[spot]bool        // those of last reports and of stays
 }
 
 // site is the machines behind one link.
@@ -35,7 +39,10 @@ type site struct {
 	machines  []*machine // sorted by ID; never empty
 	agents    []string   // their IDs
 	hostIndex int
+	labelled  bool // it has its name from a label
 	nodes     []string
+	beside    []string        // the nodes in the network of its residents, including those that count for another site
+	routers   map[string]bool // those that its machines are or were behind
 	guests    []string        // machines of other sites that poll one of its nodes
 	paid      map[string]bool // the routers with a machine that does not call them free
 	// stays are those of its machines and nodes, and of the machines that have left.
@@ -67,6 +74,11 @@ func (st *site) accounts() (names []string) {
 
 // isHub reports whether the nodes of a site mainly serve other sites.
 func (st *site) isHub() bool { return len(st.guests) > len(st.machines) }
+
+// isNamedAfterAddress reports whether the site has its name from a network.
+func (st *site) isNamedAfterAddress() bool {
+	return !st.labelled && !isAway(st.name) && st.host().Network != ""
+}
 
 // host returns the machine whose settings stand for the site.
 func (st *site) host() *machine {
@@ -103,22 +115,24 @@ func (s *Sites) regroup() *layout {
 	l := &layout{
 		machines: map[string]*machine{}, sites: map[string]*site{}, nodes: map[string]*site{}, polled: map[string]bool{}, served: map[string]bool{},
 		settings: s.cfg.Replica.State().Settings().Version, revoked: s.cfg.Replica.State().RevocationVersion(), made: time.Now(),
-		routed: s.isSet(api.SettingSiteNetworks),
+		routed: s.isSet(api.SettingSiteNetworks), spots: map[spot]*site{}, mentioned: map[spot]bool{},
 	}
 	machines := s.enrolled()
+	l.departures = followRouters(machines)
 	group(machines)
 	for _, m := range machines {
 		l.add(m)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for name, a := range s.accounts {
-		l.addStays(name, a)
-	}
 	for _, m := range machines {
 		if a := s.accounts[m.Agent]; a != nil {
 			l.addPoll(m, a.Via)
+			l.addRouters(m, a.Stays)
 		}
+	}
+	for name, a := range s.accounts {
+		l.addStays(name, a)
 	}
 	for _, n := range s.cfg.Replica.State().Nodes() {
 		if st := l.nodes[n.ID]; l.polled[n.ID] && (st == nil || st.isHub()) {
@@ -145,6 +159,7 @@ func (s *Sites) enrolled() (machines []*machine) {
 	for _, m := range machines {
 		if a := s.accounts[m.Agent]; a != nil {
 			m.place, m.arrived, m.counted, m.free = a.Place, a.Arrived, a.counted(), a.isFree(a.Place.Router)
+			m.reported, m.heard, m.former = a.Place.spot, a.At, a.Former
 		}
 		if !slices.ContainsFunc(nodes, func(n api.Node) bool { return n.ID == m.place.Node }) {
 			m.place.Node = "" // it was removed
@@ -161,16 +176,28 @@ func (s *Sites) isSet(key api.SettingKey) bool {
 func (l *layout) add(m *machine) {
 	st := l.sites[m.site]
 	if st == nil {
-		st = &site{name: m.site, paid: map[string]bool{}}
+		st = &site{name: m.site, paid: map[string]bool{}, routers: map[string]bool{}}
 		l.sites[m.site] = st
 	}
 	l.machines[m.Agent], st.machines, st.agents = m, append(st.machines, m), append(st.agents, m.Agent)
+	st.labelled = st.labelled || m.label() == st.name
 	st.paid[m.Router] = st.paid[m.Router] || !m.free
 	if host := st.host(); host.visits() || host.free && !m.free && !m.visits() || host.label() == "" && m.label() == st.name {
 		st.hostIndex = len(st.machines) - 1
 	}
 	if node := m.place.Node; node != "" && l.nodes[node] == nil {
 		l.nodes[node], st.nodes = st, append(st.nodes, node)
+	}
+	if node := m.place.Node; node != "" && m.resides() && !slices.Contains(st.beside, node) {
+		st.beside = append(st.beside, node)
+	}
+	l.spots[m.spot], l.mentioned[m.reported] = cmp.Or(l.spots[m.spot], st), true
+}
+
+// addRouters notes where a machine has been.
+func (l *layout) addRouters(m *machine, stays []stay) {
+	for _, past := range stays {
+		l.sites[m.site].routers[past.Router], l.mentioned[past.spot()] = true, true
 	}
 }
 
@@ -188,7 +215,7 @@ func (l *layout) addStays(name string, a *account) {
 	var present *site
 	if m := l.machines[name]; m != nil {
 		present = l.sites[m.site]
-		if m.spot == a.Place.spot {
+		if m.reported == a.Place.spot {
 			a.Stays[a.Stay].Site = m.site
 		}
 		if m.free && !present.roams(m) {
@@ -201,6 +228,9 @@ func (l *layout) addStays(name string, a *account) {
 	}
 	for i, past := range a.Stays {
 		st := l.sites[past.Site]
+		if i != int(a.Stay) {
+			st = l.siteOfStay(past)
+		}
 		if !isAway(past.Site) {
 			st = cmp.Or(st, present)
 		}

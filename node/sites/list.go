@@ -155,7 +155,7 @@ func (s *Sites) describe(st *site, now time.Time) api.Site {
 	for _, m := range st.machines {
 		out.Uncounted += web.Btoi(!m.counted)
 	}
-	out.Warnings = append(usageWarnings(&out, &b), s.voterWarnings(&out)...)
+	out.Warnings = append(usageWarnings(&out, &b), s.voterWarnings(st, b.limit)...)
 	if f := s.lastSpread(st, now); f != nil {
 		out.Rate = f.linkRate(out.Rate)
 	}

@@ -46,7 +46,7 @@ func (s *Sites) Polled(ctx context.Context, agent *api.Agent, addr string, link 
 	if limit == 0 || link == nil {
 		return nil
 	}
-	standby := at.Node != "" && !s.cfg.NonVoter || // this node fetches everything, and hands it on for nothing
+	standby := at.Node != "" && !s.isNonVoter() || // this node fetches everything, and hands it on for nothing
 		slices.Contains(link.FreeRouters, at.Router) && st.frees(at.Router)
 	asks := len(link.Downloads) > 0 && !standby
 	decides := asks && grouped && s.cfg.Current() // or else the agent asks again with its next poll
@@ -71,10 +71,12 @@ func (s *Sites) siteOf(agent *api.Agent) (_ *site, grouped bool) {
 }
 
 func (s *Sites) takePoll(agent *api.Agent, at place, link *api.Link) {
+	l := s.current()
 	s.update(agent.ID, agent.EnrolledAt, func(r *report) {
 		if at.Node == "" && at.Router == r.Place.Router && r.Place.Node != s.cfg.Replica.ID { // its node is down, and still a part of the site
 			at.Node = r.Place.Node
 		}
+		r.noteNetwork(l, agent.ID, at.spot, s.cfg.Clock().UnixMicro())
 		r.Place, r.Downloads, r.Opened = at, nil, agent.EnrolledAt.UnixMicro()
 		r.Form = ""
 		if r.FreeRouters, r.Oversize = nil, 0; link == nil {

@@ -134,7 +134,7 @@ func (s *Sites) RateLimits(agent *api.Agent, now time.Time) (down, up api.Rate) 
 // other sites. Until machines poll its region it cannot know where it is, and spares its own. Other regions rely on the copies of
 // a voter.
 func (s *Sites) Behind(node string) string {
-	enrolled, known := api.Node{NonVoter: s.cfg.NonVoter, Region: s.cfg.Replica.Region, MeshAddr: s.cfg.Replica.MeshAddr}, true
+	enrolled, known := api.Node{NonVoter: s.isNonVoter(), Region: s.cfg.Replica.Region, MeshAddr: s.cfg.Replica.MeshAddr}, true
 	if node != s.cfg.Replica.ID {
 		enrolled, known = s.cfg.Replica.State().Node(node)
 	}
@@ -174,7 +174,7 @@ func (s *Sites) Own(now time.Time) Own {
 	}
 	settings, nodes := s.cfg.Replica.State().SettingsFor(st.host().SettingsTarget), api.Rate(len(st.nodes))
 	down, up := settings.SiteCaps(now)
-	if !s.cfg.NonVoter || st.isHub() { // caps for all sites are not meant for a data centre that has a machine beside its node
+	if !s.isNonVoter() || st.isHub() { // caps for all sites are not meant for a data centre that has a machine beside its node
 		if allDown, allUp := s.cfg.Replica.State().SettingsFor(api.SettingsTarget{Region: st.host().Region}).SiteCaps(now); down == allDown && up == allUp {
 			down, up = api.Unlimited, api.Unlimited
 		}

@@ -73,7 +73,7 @@ func (s *Sites) planSave(name string, limit int64) {
 	defer s.mu.Unlock()
 	a := s.accounts[name]
 	switch wait, needed := a.saveAfter(limit); {
-	case needed && wait == 0, s.cfg.NonVoter && a.Via != a.saved.Via: // whom such a node serves decides what it fetches
+	case needed && wait == 0, a.Via != a.saved.Via && s.isNonVoter(): // whom such a node serves decides what it fetches
 		s.due[name] = time.Now()
 		s.wake()
 	case needed && s.due[name].IsZero():

@@ -16,7 +16,7 @@ func (s *Sites) ForTurns(agent *api.Agent) (site state.Site, located bool) {
 	m := l.machines[agent.ID]
 	s.mu.Lock()
 	a := s.accounts[agent.ID]
-	grouped := m != nil && a != nil && a.Place.spot == m.spot && m.label() == agent.Labels[Label]
+	grouped := m != nil && a != nil && a.Place.spot == m.reported && m.spot == m.reported && m.label() == agent.Labels[Label]
 	s.mu.Unlock()
 	if !grouped {
 		return site, true

@@ -32,14 +32,14 @@ func usageWarnings(site *api.Site, b *balance) (warnings []string) {
 	return warnings
 }
 
-// voterWarnings names the nodes that make the data cap of a site useless. Other regions rely on the copies of a voter,
-// so it fetches everything, and to hold back the machines beside it would save nothing.
-func (s *Sites) voterWarnings(site *api.Site) (warnings []string) {
-	for _, id := range site.Nodes {
-		if n, ok := s.cfg.Replica.State().Node(id); ok && !n.NonVoter && site.MonthlyLimit > 0 {
-			warnings = append(warnings, fmt.Sprintf("the monthly data cap does not stop downloads here, because the voting node %s is in this site and keeps a copy of every update; "+
-				"use a node with --non-voter instead, or set %s=unlimited for this site", id, api.SettingSiteMonthlyLimit))
-		}
+// voterWarnings names the nodes that make the data cap of a site useless. Such a cap was set before the machines came to the node.
+func (s *Sites) voterWarnings(st *site, limit int64) (warnings []string) {
+	if limit == 0 {
+		return nil
+	}
+	for _, id := range s.votersIn(st) {
+		warnings = append(warnings, fmt.Sprintf("the monthly data cap does not stop downloads here, because the voting node %s is in this site and keeps a copy of every update; "+
+			"use a node with --non-voter instead, or set %s=unlimited for this site", id, api.SettingSiteMonthlyLimit))
 	}
 	return warnings
 }
