@@ -18,7 +18,7 @@
 //	logs/                 log lines that no node has accepted yet
 //	swarm/                payloads in the swarm's form
 //	contents/             payloads rebuilt from a delta, while there is no other copy
-//	artifacts/<name>/     versions/<version>/…, and the symlink current
+//	artifacts/<name>/     versions/<version>/…, the symlink current, and edited/
 //	starts                how often an updated agent has started since its last poll
 //	prove.json            the poll by which a new binary is tested
 package agent

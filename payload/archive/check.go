@@ -51,6 +51,27 @@ func Check(dir string, list io.Reader) error {
 	}
 }
 
+// Unchanged returns the paths of the files and links of list that dir still holds as Unpack left them. A damaged list
+// vouches only for the entries before the damage.
+func Unchanged(dir string, list io.Reader) (paths []string, err error) {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = root.Close() }()
+	same := map[string]bool{}
+	for lines := json.NewDecoder(list); ; {
+		var e Entry
+		if lines.Decode(&e) != nil {
+			return paths, nil //nolint:nilerr // see above
+		}
+		if !e.Mode.IsDir() && e.differs(root) == "" && (e.Hard == "" || same[e.Hard]) {
+			same[e.Path] = true
+			paths = append(paths, e.Path)
+		}
+	}
+}
+
 // differs says how an entry differs from what is on disk, or nothing.
 func (e *Entry) differs(root *os.Root) string {
 	name := filepath.FromSlash(e.Path)

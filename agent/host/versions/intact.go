@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -38,31 +39,31 @@ func (r *Record) Mode() fs.FileMode {
 // the signed ones.
 func (s *Store) Intact(r *Record) error {
 	dir := s.Files(r)
-	list, err := os.Open(filepath.Join(dir, FileList))
-	if err == nil {
-		defer list.Close()
-		return archive.Check(dir, list)
-	}
-	if !errors.Is(err, fs.ErrNotExist) {
+	list, err := openList(dir, r)
+	if err != nil {
 		return err
 	}
-	if r.Unpacked() {
-		return fmt.Errorf("%w: there is no list of them", archive.ErrChanged)
-	}
-	return s.intactFile(dir, r)
+	defer list.Close()
+	return archive.Check(dir, list)
 }
 
-// intactFile checks a payload that is a single file against its signed hash.
-func (s *Store) intactFile(dir string, r *Record) error {
+// openList returns the list of the signed files in a version's directory, or archive.ErrChanged if it is gone.
+func openList(dir string, r *Record) (io.ReadCloser, error) {
+	list, err := os.Open(filepath.Join(dir, FileList))
+	switch {
+	case err == nil:
+		return list, nil
+	case !errors.Is(err, fs.ErrNotExist):
+		return nil, err
+	case r.Unpacked():
+		return nil, fmt.Errorf("%w: there is no list of them", archive.ErrChanged)
+	}
 	want := archive.Entry{Path: r.FileName, Mode: r.Mode(), SHA256: r.SHA256}
 	if info, err := os.Lstat(filepath.Join(dir, r.FileName)); err == nil && want.Mode == ModePrivate {
 		want.Mode = info.Mode().Perm() &^ 0o022 // a stored file may be readable by others, which does no harm here
 	}
 	line, err := json.Marshal(want)
-	if err != nil {
-		return err
-	}
-	return archive.Check(dir, bytes.NewReader(line))
+	return io.NopCloser(bytes.NewReader(line)), err
 }
 
 // Unpacked reports whether the payload is an archive that was unpacked.

@@ -9,7 +9,7 @@ import (
 )
 
 // Prune removes the remains of installs and crashes. It keeps the current version, and
-// the previous ones that Keep and Budget allow.
+// the previous ones that Keep and Budget allow, and the edited files of the others.
 func (s *Store) Prune(name string) error {
 	cur, err := s.Current(name)
 	if err != nil {
@@ -30,7 +30,7 @@ func (s *Store) Prune(name string) error {
 		if keep[d.Name()] {
 			continue
 		}
-		if err := os.RemoveAll(s.Path(name, dirVersions, d.Name())); err != nil {
+		if err := s.removeVersion(name, d.Name()); err != nil {
 			return fmt.Errorf("remove old version: %w", err)
 		}
 		if err := s.mark("old version removed"); err != nil {

@@ -285,7 +285,7 @@ func (s *Store) Put(r *Record, fill func(dir string) error) error {
 		r.Previous, r.Folder = cur.Previous, cur.otherFolder()
 	}
 	// A postponed install has left this directory. It takes disk space, and keeps the payload from being linked again.
-	if err := os.RemoveAll(s.Files(r)); err != nil {
+	if err := s.removeVersion(r.Name, r.FolderName()); err != nil {
 		return fmt.Errorf("clear leftover version: %w", err)
 	}
 	return s.Restore(r, fill)
@@ -345,7 +345,7 @@ func (s *Store) SaveRecord(r Record) error {
 // reveal renames the staging directory to the version's directory.
 func (s *Store) reveal(r Record) error {
 	// A crash after this point leaves the directory behind.
-	if err := os.RemoveAll(s.Files(&r)); err != nil {
+	if err := s.removeVersion(r.Name, r.FolderName()); err != nil {
 		return fmt.Errorf("clear leftover version: %w", err)
 	}
 	if err := s.mark("leftover cleared"); err != nil {

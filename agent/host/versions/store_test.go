@@ -1,7 +1,9 @@
 package versions
 
 import (
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -19,8 +21,12 @@ func testStore(t *testing.T, dir string) *Store {
 	return v
 }
 
+func hashOf(version string) string {
+	return fmt.Sprintf("%x", sha256.Sum256([]byte("payload "+version)))
+}
+
 func put(v *Store, version string) error {
-	r := &Record{Name: "app", Version: version, FileName: "app.bin", SHA256: "hash of " + version, InfoHash: "info of " + version}
+	r := &Record{Name: "app", Version: version, FileName: "app.bin", SHA256: hashOf(version), InfoHash: "info of " + version}
 	err := v.Put(r, func(dir string) error {
 		return durable.WriteSynced(filepath.Join(dir, r.FileName), 0o755, func(w io.Writer) error {
 			_, err := io.WriteString(w, "payload "+version)
