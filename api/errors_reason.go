@@ -18,6 +18,8 @@ const (
 	ReasonUnknownRoute Reason = "unknown_route"
 	// ReasonUnknownSetting means that the node does not know the name of a setting.
 	ReasonUnknownSetting Reason = "unknown_setting"
+	// ReasonUninstalls means that a rollback needs RollbackRequest.Uninstall. The message names the machines.
+	ReasonUninstalls Reason = "uninstalls"
 )
 
 // The reasons of a Check.

@@ -240,4 +240,7 @@ type RollbackRequest struct {
 	// Selector limits the rollback to those of the selected agents that have the version. The rollout then goes on for its
 	// other agents, if it has any.
 	Selector *Selector `json:"selector,omitempty"`
+	// Uninstall lets machines run the uninstaller of an msi or exe version, which may delete the program's data. Without
+	// it, such a rollback is refused with the reason uninstalls.
+	Uninstall bool `json:"uninstall,omitempty"`
 }

@@ -269,6 +269,7 @@ func (n *Node) compose(g *gossip.Gossip, lines *logs.Storage, history *commandar
 	})
 	n.rollouts.Sites, n.rollouts.Reboots, n.agents.Unfinished = n.sites.Namer, n.metadata.Reboots, n.rollouts.Unfinished
 	n.agents.Sites = n.sites.Namer
+	n.rollouts.SignedVersions = n.metadata.SignedVersions
 	n.rollouts.IsDeb, n.rollouts.BehindLinkOf = n.metadata.IsDeb, n.sites.BehindLinkOf
 	n.rollouts.Usable = n.metadata.Usable
 	n.logs = logs.New(lines, n.replica, n.nodes, n.log)

@@ -27,7 +27,7 @@ func (e *Engine) installer(job *Job) (Installer, error) {
 	case api.InstallModule:
 		return &moduleInstaller{file, &e.Host}, nil
 	case api.InstallMSI, api.InstallEXE:
-		return &setupInstaller{file}, nil
+		return &setupInstaller{FileInstaller: file}, nil
 	case api.InstallRAUC, api.InstallSWUpdate:
 		return &slotInstaller{file}, nil
 	default:

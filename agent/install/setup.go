@@ -14,12 +14,32 @@ import (
 
 // setupInstaller runs .msi packages and setup programs. It asks Windows what is installed, so it skips a
 // product that is already present, and does not trust an exit code alone as proof of success.
-type setupInstaller struct{ FileInstaller }
+type setupInstaller struct {
+	FileInstaller
+
+	// product replaces setup.Program in tests, which have no Windows.
+	product func(*versions.Record) setupProgram
+}
+
+// setupProgram is a setup.Program.
+type setupProgram interface {
+	State() (setup.State, error)
+	Verify() error
+	Install(ctx context.Context) (restart bool, err error)
+	Remove(ctx context.Context) (restart bool, err error)
+}
+
+// errNeedsUninstaller is the reason why a machine keeps a bad update of a program that it had before.
+var errNeedsUninstaller = errors.New("only the uninstaller can remove it, and that may delete the program's data; " +
+	"to allow that, run redflag rollout rollback")
 
 var errUnlisted = fmt.Errorf("%w: the installer has reported success, and its changes stay; "+
 	"publish it with the --product and --product-version that Windows shows under Installed apps", ErrNoRollback)
 
-func (s *setupInstaller) program(job *Job, r *versions.Record) *setup.Program {
+func (s *setupInstaller) program(job *Job, r *versions.Record) setupProgram {
+	if s.product != nil {
+		return s.product(r)
+	}
 	return &setup.Program{
 		File: s.Store.Files(r, r.FileName), Version: r.Version, How: r.Install,
 		LogDir: s.Store.Path(r.Name, "logs"), Timeout: job.StepTimeout(), Out: &job.Out,
@@ -77,11 +97,17 @@ func (j *Job) oldSetup() *versions.Record {
 	return j.Old
 }
 
-// replace installs the version to. If from is not nil, the function first removes that version, because Windows installers refuse
-// to downgrade.
+// isOrderedRollback reports whether an operator has ordered the job as a rollback, and so has allowed an uninstaller to run.
+func (j *Job) isOrderedRollback() bool { return (j.IsRollback || j.Earlier) && j.Victims == nil }
+
+// replace installs the version to. If from is not nil, an operator's rollback first removes that version, because many installers
+// refuse to downgrade.
 func (s *setupInstaller) replace(ctx context.Context, job *Job, from, to *versions.Record) (restart bool, err error) {
 	if err := s.Store.Intact(to); err != nil {
 		return false, err
+	}
+	if from != nil && !job.isOrderedRollback() {
+		return s.installOver(ctx, job, from, to)
 	}
 	if from != nil {
 		restart, err = s.program(job, from).Remove(ctx)
@@ -91,6 +117,28 @@ func (s *setupInstaller) replace(ctx context.Context, job *Job, from, to *versio
 	}
 	again, err := s.program(job, to).Install(ctx)
 	return restart || again, err
+}
+
+// installOver replaces a version without its uninstaller, as an update does. Windows Installer cannot do that: it refuses
+// the older package, or installs it beside the newer one.
+func (s *setupInstaller) installOver(ctx context.Context, job *Job, from, to *versions.Record) (restart bool, err error) {
+	leaving := s.program(job, from)
+	if from.Install.Kind() == api.InstallMSI && leaving.Verify() == nil {
+		return false, errNeedsUninstaller
+	}
+	restart, err = s.program(job, to).Install(ctx)
+	if leaving.Verify() == nil {
+		return false, errNeedsUninstaller
+	}
+	return restart, err
+}
+
+// checkUndo refuses what installOver would refuse.
+func (s *setupInstaller) checkUndo(_ context.Context, job *Job) error {
+	if !job.Removes && job.Spec().Kind() == api.InstallMSI {
+		return errNeedsUninstaller
+	}
+	return nil
 }
 
 func (s *setupInstaller) Verify(ctx context.Context, job *Job) error {
@@ -109,6 +157,9 @@ func (s *setupInstaller) Revert(ctx context.Context, job *Job) error {
 		return cmp.Or(s.FileInstaller.Revert(ctx, job), errUnlisted)
 	}
 	needed, err := s.restoreProduct(ctx, job)
+	if errors.Is(err, errNeedsUninstaller) { // an operator's rollback undoes only the current version
+		return cmp.Or(s.Store.SwitchTo(job.New.Name, job.New.FolderName()), fmt.Errorf("%w: %w", ErrNoRollback, err))
+	}
 	if errors.Is(err, setup.ErrNoUninstall) {
 		return fmt.Errorf("%w: %w", ErrNoRollback, err)
 	}

@@ -214,10 +214,18 @@ func (w *windowsPC) installsPackages() {
 	w.endsAs(api.StateSucceeded, ship(build("2.0.0"), "2"))
 	require.Equal(w.T, "2.0.0", w.read(installed))
 	require.Contains(w.T, w.wine("reg", "query", `HKLM\Software\Till`), "High Street")
-	w.endsAs(api.StateRolledBack, ship(build("3.0.0"), "3", failingCheck...))
+	bad := ship(build("3.0.0"), "3", failingCheck...)
+	require.Contains(w.T, w.endsAs(api.StateFailed, bad), "only the uninstaller can remove it")
+	require.Equal(w.T, "3.0.0", w.read(installed))
+	w.uninstalls(bad)
 	require.Equal(w.T, "2.0.0", w.read(installed))
-	w.endsAs(api.StateSucceeded, w.sendToAgent("till", "--kind", "rollback"))
-	require.Equal(w.T, "1.0.0", w.read(installed))
+}
+
+// uninstalls rolls back the install of a command, and allows its uninstaller to run.
+func (w *windowsPC) uninstalls(command string) {
+	var back harness.Rollout
+	w.RunJSON(&back, "rollout", "rollback", strings.TrimSuffix(command, ":a1"), "--yes")
+	w.endsAs(api.StateSucceeded, back.ID+":a1")
 }
 
 func (w *windowsPC) runsSetupPrograms() {
@@ -259,6 +267,8 @@ func (w *windowsPC) installsWrappers() {
 	require.Contains(w.T, w.endsAs(api.StateFailed, ship("5")), "--product")
 	require.Equal(w.T, "5", w.read(installed))
 	w.endsAs(api.StateSucceeded, ship("6", "--product", "Scanner *"))
-	w.endsAs(api.StateRolledBack, ship("7", append([]string{"--product", "Scanner *"}, failingCheck...)...))
+	bad := ship("7", append([]string{"--product", "Scanner *"}, failingCheck...)...)
+	w.endsAs(api.StateFailed, bad)
+	w.uninstalls(bad)
 	require.Equal(w.T, "6", w.read(installed))
 }

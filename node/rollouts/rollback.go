@@ -32,6 +32,9 @@ const maxWarnings = 10
 // pollsPerQuery limits how many last polls another node sends in one answer.
 const pollsPerQuery = 1000
 
+// nameTheRollout is the hint for a refused rollback that names no rollout.
+const nameTheRollout = "name the rollout of the bad version: redflag rollout rollback ID --to MACHINES"
+
 // RollBack creates a rollout that restores the previous version on the agents that have this rollout's version,
 // whichever command installed it. Unless the request selects agents, it first aborts this rollout if it has not finished.
 // An agent that turns up with the version later is rolled back by a follow-up.
@@ -54,7 +57,7 @@ func (ro *Rollouts) RollBack(r *http.Request, req api.RollbackRequest) (any, err
 		return nil, err
 	}
 	if _, repeated := ro.replica.State().Rollout(entry.ID); !repeated {
-		if err := ro.checkChanges(entry, of, found); err != nil {
+		if err := cmp.Or(ro.checkChanges(entry, of, found), ro.checkUninstall(req, of, found)); err != nil {
 			return nil, err
 		}
 	}
@@ -194,7 +197,8 @@ func (ro *Rollouts) keepTheSet(of api.Rollout, found versionFound) string {
 }
 
 // checkOneVersion refuses a rollback that names no rollout if its machines have different versions. It would take each
-// machine back by one version, also those that never had the bad one. It also refuses that of an irreversible version.
+// machine back by one version, also those that never had the bad one. It also refuses that of an irreversible version,
+// and one that would run an uninstaller, because only the rollback of a rollout asks for that.
 func (ro *Rollouts) checkOneVersion(ctx context.Context, e state.CreateRollout) error {
 	st := ro.replica.State()
 	if _, repeated := st.Rollout(e.ID); repeated || e.Kind != api.KindRollback {
@@ -206,6 +210,9 @@ func (ro *Rollouts) checkOneVersion(ctx context.Context, e state.CreateRollout) 
 			return irreversibleError(e.Artifact, version)
 		}
 	}
+	if ro.uninstalls(e.Artifact, "") {
+		return uninstallError(e.Artifact, ro.machines(st.Selected(e.Selector))).WithHint(nameTheRollout)
+	}
 	if len(byVersion) < 2 {
 		return nil
 	}
@@ -214,7 +221,7 @@ func (ro *Rollouts) checkOneVersion(ctx context.Context, e state.CreateRollout) 
 		found = append(found, version+" on "+ro.machines(byVersion[version]))
 	}
 	return api.Errorf(api.CodeConflict, "the selected machines have different versions of %s: %s", e.Artifact, strings.Join(found[:2], ", and ")).
-		WithHint("name the rollout of the bad version: redflag rollout rollback ID --to MACHINES")
+		WithHint(nameTheRollout)
 }
 
 // versionsOn groups machines by the version of an artifact in their last polls. A machine that no node has seen is taken to

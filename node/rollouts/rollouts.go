@@ -35,6 +35,8 @@ type Rollouts struct {
 	BehindLinkOf func(agent string) []string
 	// IsDeb is that of package metadata, or nil.
 	IsDeb func(artifact, version string) bool
+	// SignedVersions is that of package metadata. By default, there are none.
+	SignedVersions func() []api.TargetCustom
 	// Usable is that of package metadata. Only readers with a scope need it.
 	Usable func(context.Context) func(name, version string) bool
 
@@ -60,8 +62,9 @@ type Config struct {
 func New(cfg Config) *Rollouts {
 	return &Rollouts{
 		replica: cfg.Replica, nodes: cfg.Nodes, guard: cfg.Guard, presence: cfg.Presence, archive: cfg.Archive, log: cfg.Logger,
-		DataCaps:     func(context.Context, api.CreateRolloutRequest) (bool, []string) { return false, nil },
-		BehindLinkOf: func(string) []string { return nil },
+		DataCaps:       func(context.Context, api.CreateRolloutRequest) (bool, []string) { return false, nil },
+		BehindLinkOf:   func(string) []string { return nil },
+		SignedVersions: func() []api.TargetCustom { return nil },
 	}
 }
 

@@ -29,7 +29,7 @@ type FlagNames struct{ Title, Names string }
 // GroupsOf has the groups of the commands with many flags, by PathOf, in the order in which --help shows them.
 var GroupsOf = map[string][]FlagNames{
 	"rollout create":      withPlan("to version watch dry-run reason"),
-	"rollout rollback":    withPlan("to now watch"),
+	"rollout rollback":    withPlan("to now yes watch"),
 	"agents collect-logs": withPlan("to watch"),
 	"agents reboot":       withPlan("to watch yes"),
 	"agents run":          withPlan("to version watch"),

@@ -47,12 +47,16 @@ That also works after an abort, a rollback or a withdrawal; the rollout itself t
 		"  redflag rollout rollback r-01K9 --watch\n  redflag rollout rollback r-01K9 --to agent:kiosk-17\n  redflag rollout rollback r-01K9 --wave 10% --success-threshold 95", "rollback",
 		func(string) any { return &back })
 	plan.add(rollback)
+	askBeforeUninstall(rollback, &back)
 	rollback.Long = `Abort a rollout, and return all agents that have its version to the previous version.
 
 This includes agents that got the version later, and those that turn up with it after the rollback,
 for example because they were off. An agent that never had the previous version downloads it. Where no
 earlier version is known, agents keep what they have. "redflag rollout show" lists the agents that
 still have the version. If no agent can go back, the command is refused, and aborts nothing.
+
+To roll back a Windows installer (msi or exe), machines run its uninstaller, which may delete the program's
+data. The command names these machines and asks first, unless you pass --yes.
 
 With --to, only those of the selected agents that have the version go back. The rollout then ends for
 the selected agents, and goes on for its others.

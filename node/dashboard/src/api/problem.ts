@@ -6,6 +6,7 @@ export class Problem extends Error {
     readonly hint: string,
     readonly status: number,
     readonly correlation: string,
+    readonly reason = '',
   ) {
     super(message);
     this.name = 'Problem';
@@ -33,6 +34,6 @@ export function problemOf(status: number, text: string, correlation: string): Pr
   return new Problem(
     str('code') || 'unavailable',
     str('message', 'detail', 'title') || `The node answered with status ${status}.`,
-    str('hint'), status, correlation,
+    str('hint'), status, correlation, str('reason'),
   );
 }
