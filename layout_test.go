@@ -50,7 +50,7 @@ var rooms = map[string][][]string{
 		{"host", "status"},
 		{"cluster"},
 		{"fetch/imported", "fetch/link", "fetch/local", "fetch/loopback", "fetch/yield"},
-		{"fetch/bring", "fetch/swarm", "packages/lists", "packages/patchset"},
+		{"fetch/bring", "fetch/swarm", "packages/holdfile", "packages/lists", "packages/patchset"},
 		{"packages/dpkg", "packages/transaction"},
 		{"packages/conffiles", "packages/rpm"},
 		{"packages/debian"},

@@ -45,6 +45,8 @@ type PatchSet struct {
 	// Excepted has the names of the packages whose updates a person has excluded. The set then corrects an earlier one
 	// that has them, and goes on when that one is rolled back.
 	Excepted []string `json:"excepted,omitempty"`
+	// Except has the patterns of the packages that Policy always leaves out. A machine holds them when RedFlag is removed.
+	Except []string `json:"except,omitempty"`
 	// TooNew lists the updates that were not old enough for Policy when Indexes were frozen. A catch-up needs it,
 	// because the mesh forgets the age of a version that its source has replaced.
 	TooNew []PackageVersion `json:"too_new,omitempty"`

@@ -27,6 +27,13 @@ fi
 if test "$1" = configure && test -n "$2"; then
   refresh_keys
 fi
+# The agent starts again below, so it takes over the updates that preremove.sh has given back.
+if has_systemd && grep -qsx redflag-agent.service /etc/redflag/enabled-units; then
+  were_off=false
+  test ! -f /etc/redflag/updates-were-off || were_off=true
+  redflag agent return --no-auto-updates=$were_off || true
+fi
+rm -f "$DPKG_ROOT/etc/redflag/updates-were-off"
 has_systemd || exit 0
 
 # preremove.sh has noted which units it has disabled.

@@ -29,6 +29,15 @@ disable_units() {
   systemctl disable --now "$@"
 }
 
+updates_are_off() { test -f "$DPKG_ROOT/etc/apt/apt.conf.d/99no-unattended" || test -f "$DPKG_ROOT/etc/redflag/disabled-timers"; }
+
+# Holds the excluded packages, and switches the automatic updates on. If the package is installed again, postinstall.sh undoes that.
+give_updates_back() {
+  test -z "$DPKG_ROOT" || return 1
+  ! updates_are_off || touch /etc/redflag/updates-were-off
+  redflag agent leave
+}
+
 case "$1" in
   remove|0)
     if test -z "$DPKG_ROOT"; then
@@ -41,9 +50,9 @@ case "$1" in
       disable_units || true
     fi
     end_trial || true
-    if test -f "$DPKG_ROOT/etc/apt/apt.conf.d/99no-unattended" || test -f "$DPKG_ROOT/etc/redflag/disabled-timers"; then
-      echo "This machine's automatic updates stay off, so nothing patches it. To switch them on, delete" \
-        "/etc/apt/apt.conf.d/99no-unattended, or enable the timers in /etc/redflag/disabled-timers." >&2
+    if ! give_updates_back && updates_are_off; then
+      echo "This machine's automatic updates stay off, so nothing patches it. Hold the packages that must keep their versions." \
+        "Then delete /etc/apt/apt.conf.d/99no-unattended, or enable the timers in /etc/redflag/disabled-timers." >&2
     fi
     ;;
 esac

@@ -29,19 +29,19 @@ func managers(s *system.System) []*Manager { return []*Manager{Apt(s), Dnf(s), Z
 // Apt returns apt on a system.
 func Apt(s *system.System) *Manager {
 	m := apt.New(s)
-	return &Manager{Program: m, Lister: m, Scanner: m, Fetcher: m, Patcher: m}
+	return &Manager{Program: m, Lister: m, Scanner: m, Fetcher: m, Patcher: m, Holder: m}
 }
 
 // Dnf returns dnf on a system.
 func Dnf(s *system.System) *Manager {
 	m := dnf.New(s)
-	return &Manager{Program: m, Lister: m, Scanner: m, Fetcher: m, Patcher: m}
+	return &Manager{Program: m, Lister: m, Scanner: m, Fetcher: m, Patcher: m, Holder: m}
 }
 
 // Zypper returns zypper on a system.
 func Zypper(s *system.System) *Manager {
 	m := zypper.New(s)
-	return &Manager{Program: m, Lister: m, Scanner: m, Fetcher: m, Patcher: m}
+	return &Manager{Program: m, Lister: m, Scanner: m, Fetcher: m, Patcher: m, Holder: m}
 }
 
 // Manager is a package manager, with one field for each of its roles. TestPackageManagers in e2e defines what every
@@ -52,6 +52,7 @@ type Manager struct {
 	Scanner
 	Fetcher
 	Patcher
+	Holder
 }
 
 // Program describes a package manager as a program on the machine.

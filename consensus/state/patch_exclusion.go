@@ -110,6 +110,18 @@ func (m *Machine) ExcludedPackages(agentID string) excluded.Packages {
 	return m.index.exclusions.packagesExcludedOn(&m.index.rows[ordinal].Agent)
 }
 
+// ExclusionEnds returns when the exclusions of an agent end. It only reads memory.
+func (m *Machine) ExclusionEnds(agentID string) excluded.Ends {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	ordinal, known := m.index.ordinals[agentID]
+	if !known {
+		return nil
+	}
+	agent := &m.index.rows[ordinal].Agent
+	return excluded.EndsOf(slices.DeleteFunc(slices.Clone(m.index.exclusions.InForce), func(e api.Acceptance) bool { return !e.Selector.Matches(agent) }))
+}
+
 // ExclusionLookup returns a function that lists the packages excluded on an agent. The function uses the exclusions
 // that are in force now, and needs no lock.
 func (m *Machine) ExclusionLookup() func(*api.Agent) excluded.Packages {

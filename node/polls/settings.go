@@ -60,6 +60,7 @@ func (pl *Polls) settingsToSend(seen *api.Presence, self *api.Agent, settings ap
 	st := pl.replica.State()
 	out := new(api.NewAgentSettings(settings))
 	st.ExcludedPackages(seen.AgentID).AddTo(out)
+	st.ExclusionEnds(seen.AgentID).AddTo(out)
 	next := agentSettings{version: version, latest: version, sum: sumOf(*out)}
 	if has != 0 && has == version || hasKnown && next.sum == known.sum {
 		next.version = has

@@ -152,6 +152,10 @@ func (a *Approval) Draft(ctx context.Context) (*Draft, error) {
 	a.lookUp(out)
 	out.Set.Removals, out.Set.RemoveUnused, out.Set.Closed = a.Remove, !a.KeepUnused, true
 	out.Set.RebootForServices = a.RebootForServices
+	out.Set.Except = nil
+	if a.Policy != "" { // a person leaves a package out only once
+		out.Set.Except = a.Rule.Except
+	}
 	if a.Base == nil {
 		now := time.Now()
 		out.Set.TooNew = a.tooNew(out, now)

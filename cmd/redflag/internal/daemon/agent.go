@@ -125,7 +125,7 @@ It listens on one port, for swarm peers only.`,
 	f.BoolVar(&cfg.Debug, "debug", false, "write debug logs, regardless of the cluster's debug setting")
 	f.StringVar(&demoDir, "demo-dir", "", "for redflag demo: leave this machine's packages alone, and let scans write only to this directory")
 	_ = f.MarkHidden("demo-dir") // the flag exists
-	cmd.AddCommand(newAgentEnrol(), newAgentUninstall(), newAgentRunService())
+	cmd.AddCommand(newAgentEnrol(), newAgentUninstall(), newAgentLeave(), newAgentReturn(), newAgentRunService())
 	cmd.AddCommand(newAgentProve(), newAgentRunTransaction(), newAgentService(), newAgentLabel(), newAgentStatus(), newAgentHold(), newAgentImport(), newAgentReset(), newAgentPackages(), newAgentImages())
 	return cmd
 }

@@ -13,7 +13,6 @@ import (
 	"redflag/agent"
 	"redflag/agent/host/service"
 	"redflag/agent/host/system"
-	"redflag/agent/packages"
 	"redflag/cmd/redflag/internal/cli"
 	"redflag/internal/base/configfile"
 	"redflag/internal/base/textfile"
@@ -21,14 +20,12 @@ import (
 
 // finishEnrolment starts the agent of an enrolled machine, and says what the machine may do.
 func finishEnrolment(cmd *cobra.Command, o service.Options, noAutoUpdates bool) error {
-	machine := packages.Of(&system.System{})
+	p := patchingOf(cmd, service.DefaultDataDir)
+	machine := p.machine
 	if err := agent.RequestScan(service.DefaultDataDir); err != nil {
 		return err
 	}
-	var stillOn error // does not keep the agent from starting
-	if noAutoUpdates {
-		stillOn = switchOffAutoUpdates(cmd.Context(), machine)
-	}
+	stillOn := p.takeOver(cmd.Context(), noAutoUpdates) // an error does not keep the agent from starting
 	result, err := startEnrolled(cmd, machine.System, o)
 	if err != nil {
 		if noAutoUpdates && stillOn == nil {

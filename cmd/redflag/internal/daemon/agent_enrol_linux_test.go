@@ -81,7 +81,7 @@ func TestNobodyIsToldToRemoveTheRunningKernel(t *testing.T) {
 
 func TestAgentStaysUntilAnotherMarksTheSlot(t *testing.T) {
 	s := &system.System{Root: t.TempDir()}
-	u := &uninstall{machine: packages.Of(s), dataDir: s.Path("data")}
+	u := &uninstall{patching: patching{machine: packages.Of(s), dataDir: s.Path("data")}}
 	require.NoError(t, u.checkSlots(), "the machine has no slots")
 	layOut(t, s, "data/slots.json", `{"foreign":true}`)
 	require.NoError(t, u.checkSlots())
@@ -102,7 +102,7 @@ func TestProgramStaysForANode(t *testing.T) {
 	s := &system.System{Root: t.TempDir()}
 	layOut(t, s, "usr/local/bin/redflag", "")
 	layOut(t, s, "etc/redflag/node.yaml", "")
-	u := &uninstall{out: io.Discard, machine: packages.Of(s)}
+	u := &uninstall{patching: patching{out: io.Discard, machine: packages.Of(s)}}
 	require.NoError(t, u.removeProgram(t.Context()))
 	require.FileExists(t, s.Path("usr/local/bin/redflag"))
 

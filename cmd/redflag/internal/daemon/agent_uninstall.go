@@ -16,8 +16,9 @@ func newAgentUninstall() *cobra.Command {
 		Long: `Remove RedFlag from this machine, and give it back its automatic updates.
 
 The command stops the agent, lets package managers and container engines download directly
-again, and switches on the automatic updates that the enrolment has switched off. It then
-deletes the agent's identity, data, configuration and service, and the program itself.
+again, makes the package manager hold the packages that are excluded on this machine, and
+switches on the automatic updates that the enrolment has switched off. It then deletes the
+agent's identity, data, configuration and service, and the program itself.
 
 Everything that RedFlag has installed stays: packages, containers, and your own software in
 the data directory. The program stays if the machine also runs a node, a timer or a notifier.

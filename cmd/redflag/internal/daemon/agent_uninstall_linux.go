@@ -5,10 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
-	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -17,27 +15,25 @@ import (
 	"redflag/agent/fetch/images"
 	"redflag/agent/host/boot"
 	"redflag/agent/host/service"
-	"redflag/agent/host/system"
-	"redflag/agent/packages"
 	"redflag/agent/status"
 	"redflag/api"
 	"redflag/cmd/redflag/internal/cli"
-	"redflag/internal/wire/waits"
 )
 
 // uninstall removes the agent from a machine. Each step can be repeated.
 type uninstall struct {
-	cmd     *cobra.Command
-	out     io.Writer
-	machine *packages.Machine
-	dataDir string
+	patching
+
+	cmd *cobra.Command
 }
+
+func agentDataDir() string { return service.DataDir() }
 
 func uninstallAgent(cmd *cobra.Command, dataDir string, yes bool) error {
 	if os.Geteuid() != 0 {
 		return cannotUninstall()
 	}
-	u := &uninstall{cmd: cmd, out: cmd.OutOrStdout(), machine: packages.Of(&system.System{}), dataDir: cmp.Or(dataDir, service.DataDir())}
+	u := &uninstall{cmd: cmd, patching: patchingOf(cmd, cmp.Or(dataDir, agentDataDir()))}
 	if err := cli.Confirm(cmd, yes, "Remove RedFlag's agent, its identity and its data from this machine?", "nothing was removed"); err != nil {
 		return err
 	}
@@ -101,7 +97,7 @@ func (u *uninstall) run(ctx context.Context) error {
 	if err := service.Stop(ctx); err != nil {
 		return err
 	}
-	steps := []func(context.Context) error{u.restoreUpdates, u.downloadDirectly, u.releaseGRUB, u.removeData, u.removeService, u.removeProgram}
+	steps := []func(context.Context) error{u.giveBack, u.downloadDirectly, u.releaseGRUB, u.removeData, u.removeService, u.removeProgram}
 	for _, step := range steps {
 		if err := step(ctx); err != nil {
 			return fmt.Errorf("the removal is not complete; correct this, and repeat the command: %w", err)
@@ -112,10 +108,6 @@ func (u *uninstall) run(ctx context.Context) error {
 	// After a replacement the ID belongs to the new machine, and only the nodes know of that.
 	fmt.Fprintf(u.out, "  next: unless a new machine has taken this one's place, run on your computer: redflag agents revoke %s\n", id)
 	return nil
-}
-
-func (u *uninstall) restoreUpdates(ctx context.Context) error {
-	return restoreAutoUpdates(ctx, u.machine)
 }
 
 func (u *uninstall) downloadDirectly(context.Context) error {
@@ -153,27 +145,4 @@ func (u *uninstall) removeService(ctx context.Context) error {
 		return err
 	}
 	return service.Remove(ctx)
-}
-
-// describeUpdates looks at the machine, because it may have had no automatic updates before RedFlag either.
-func (u *uninstall) describeUpdates(ctx context.Context) {
-	updaters := slices.DeleteFunc(u.machine.Updaters(ctx), func(name string) bool { return name == waits.Snapd })
-	switch {
-	case len(updaters) > 0:
-		fmt.Fprintf(u.out, "Its automatic updates are on (%s). They also install packages that you have excluded in RedFlag, unless you hold those here.\n", updaters[0])
-	case u.machine.Manager() != nil:
-		fmt.Fprintf(u.out, "Its automatic updates are off, so nothing patches it now. To switch them on, %s.\n", u.howToSwitchOn())
-	}
-}
-
-func (u *uninstall) howToSwitchOn() string {
-	switch {
-	case u.machine.Exists(aptOffFile):
-		return "delete /" + aptOffFile + ", which somebody has edited"
-	case u.machine.Manager().Name() == "apt":
-		return "install unattended-upgrades, and run dpkg-reconfigure unattended-upgrades"
-	case u.machine.Manager().Name() == "dnf":
-		return "install dnf-automatic, set apply_updates = yes, and enable its timer"
-	}
-	return "enable os-update.timer or transactional-update.timer"
 }

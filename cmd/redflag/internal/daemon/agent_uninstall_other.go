@@ -2,6 +2,12 @@
 
 package daemon
 
-import "github.com/spf13/cobra"
+import (
+	"github.com/spf13/cobra"
+
+	"redflag/agent/host/service"
+)
+
+func agentDataDir() string { return service.DefaultDataDir }
 
 func uninstallAgent(*cobra.Command, string, bool) error { return cannotUninstall() }
