@@ -102,13 +102,15 @@ func TestProgramStaysForANode(t *testing.T) {
 	s := &system.System{Root: t.TempDir()}
 	layOut(t, s, "usr/local/bin/redflag", "")
 	layOut(t, s, "etc/redflag/node.yaml", "")
+	require.NoError(t, os.Mkdir(s.Path("usr/bin"), 0o700))
+	require.NoError(t, os.Symlink("/usr/local/bin/redflag", s.Path(sudoLink)))
 	u := &uninstall{patching: patching{out: io.Discard, machine: packages.Of(s)}}
 	require.NoError(t, u.removeProgram(t.Context()))
 	require.FileExists(t, s.Path("usr/local/bin/redflag"))
 
 	require.NoError(t, os.Remove(s.Path("etc/redflag/node.yaml")))
 	require.NoError(t, u.removeProgram(t.Context()))
-	require.Empty(t, matching(s, "usr/local/bin/*", "etc/*"))
+	require.Empty(t, matching(s, "usr/local/bin/*", "usr/bin/*", "etc/*"))
 }
 
 func TestEnrolmentNamesWhatStillUpdatesByItself(t *testing.T) {

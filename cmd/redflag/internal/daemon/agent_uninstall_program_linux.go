@@ -13,6 +13,9 @@ import (
 
 const configDir = "etc/redflag"
 
+// sudoLink is the link that the enrolment command makes if sudo does not look in /usr/local/bin.
+const sudoLink = "usr/bin/redflag"
+
 // otherUses are the files by which a machine shows that it needs the program for more than an agent.
 var otherUses = []string{
 	"etc/systemd/system/*.wants/redflag-*", "var/lib/redflag-node", "var/lib/private/redflag-node",
@@ -44,7 +47,11 @@ func (u *uninstall) removeProgram(ctx context.Context) error {
 	if err := removePackage(ctx, s); err != nil {
 		return err
 	}
-	for _, path := range matching(s, unpackaged...) {
+	paths := matching(s, unpackaged...)
+	if target, _ := os.Readlink(s.Path(sudoLink)); target == "/usr/local/bin/redflag" { // usually there is no link
+		paths = append(paths, s.Path(sudoLink))
+	}
+	for _, path := range paths {
 		if err := os.RemoveAll(path); err != nil {
 			return err
 		}
