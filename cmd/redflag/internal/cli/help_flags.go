@@ -67,7 +67,7 @@ var GroupsOf = map[string][]FlagNames{
 		{"Enrolment", "id label root"},
 		{"What this machine allows", "allow-reboot os-updates window no-override-holds secret-path"},
 		{"Network", "download-limit upload-limit metered swarm-listen"},
-		{"Installs and reboots", "keep-versions versions-budget modules-dir no-mark-good reboot-command boot-id-file"},
+		{"Installs and reboots", "keep-versions versions-budget modules-dir no-mark-good reboot-command reboot-despite boot-id-file"},
 	},
 	"node": {
 		{commonFlags, "id region data-dir mesh-listen api-listen join token"},

@@ -118,6 +118,7 @@ It listens on one port, for swarm peers only.`,
 	f.BoolVar(&cfg.OSUpdates, "os-updates", false, "let apt and dnf fetch packages through the mesh when the cluster setting agent.packages asks for it")
 	f.StringArrayVar(&secretPaths, "secret-path", nil, "URL of a repository whose path contains a secret to hide from the nodes; write * in place of the secret, as in https://dl.example.com/*; may be repeated")
 	f.BoolVar(&cfg.AllowReboot, "allow-reboot", false, "allow redflag agents reboot and patch sets to reboot this machine")
+	f.StringSliceVar(&cfg.RebootDespite, "reboot-despite", nil, "what defers no reboot of this machine: passphrase (if you unlock its disk from afar), services (that nothing starts again) or inhibitors; may be repeated")
 	f.BoolVar(&cfg.NoOverrideHolds, "no-override-holds", false, noOverrideHelp)
 	f.BoolVar(&cfg.NoMarkGood, "no-mark-good", false, "do not mark the booted RAUC slot as good after a boot, because another updater manages the slots")
 	f.StringVar(&reboot, "reboot-command", "", "program and arguments that reboot this machine (default: systemctl reboot, else reboot or shutdown.exe)")
