@@ -57,6 +57,7 @@ func (e *Executor) beforeChange(ctx context.Context, t *task, step api.Phase) er
 	if held := e.takeLocks(t); held && !e.overridesHolds(t) {
 		return e.postponeChange(t)
 	}
+	e.recordContainers(ctx, t, step)
 	t.BeganEarly = step != api.PhaseRebooting && (e.beginsAtOnce(t) || e.ignoresWindows(t)) && !e.windowOpen(t) // saved to the journal with the step
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -91,5 +91,5 @@ func containerRemedy(w workloads.Workload) string {
 	case w.Engine == "docker":
 		return "stop it, or run: systemctl enable docker.service"
 	}
-	return "stop it, or give it the restart policy always and run: systemctl enable podman-restart.service"
+	return "stop it, or give it the restart policy unless-stopped, or enable its unit"
 }

@@ -87,6 +87,7 @@ func (p *Installer) recordServices(ctx context.Context, job *install.Job) error 
 			before.Demand(w)
 		}
 	}
+	p.recordIdleServices(ctx, &before.Record, now)
 	for _, c := range job.Spec().Checks {
 		if runCheck(ctx, c) == nil {
 			before.Checks = append(before.Checks, c)
@@ -209,6 +210,7 @@ func (p *Installer) verifyServices(ctx context.Context, job *install.Job) error 
 	defer cancel()
 	w := p.newServiceWait(before)
 	w.within = job.CheckWithin()
+	p.tryIdleServices(ctx, w)
 	for deadline := time.Now().Add(job.StepTimeout()); ; backoff.Sleep(ctx, install.ServicesPause) {
 		now, err := before.Look(ctx, p.host.Machine)
 		final := false
