@@ -63,12 +63,14 @@ func (e *Executor) waitsForExternalEvent(t *task) bool {
 	return t.behind == nil && t.progress.Waiting != ""
 }
 
-// waitBehindEarlierChanges makes a reboot command wait for an earlier command that is also allowed to change the machine now.
-// That happens, for example, when one maintenance window opens for both. The result is nil if there is no such command.
-func (e *Executor) waitBehindEarlierChanges(reboot *task) *wait {
+// waitBehindEarlierChanges makes a task wait for an earlier one that it should follow, and that is also allowed to change the
+// machine now. That happens when one maintenance window opens for both, or the machine gets its turn. A reboot follows any
+// change, and a patch set the earlier sets. The result is nil if there is no such task.
+func (e *Executor) waitBehindEarlierChanges(t *task) *wait {
 	e.mu.Lock()
-	earlier := slices.DeleteFunc(slices.Clone(e.tasks[:slices.Index(e.tasks, reboot)]), func(o *task) bool {
-		return o.needs != needsChange || o.permission.Refusal != "" || (o.behind != nil && e.waitsForExternalEvent(o))
+	earlier := slices.DeleteFunc(slices.Clone(e.tasks[:slices.Index(e.tasks, t)]), func(o *task) bool {
+		follows := t.cmd.Kind == api.KindReboot || (t.payload == api.InstallPatches && sameFiles(o, t) && !t.isUrgent() && !t.hasRight(uncancellable))
+		return !follows || o.needs != needsChange || o.permission.Refusal != "" || (o.behind != nil && e.waitsForExternalEvent(o))
 	})
 	e.mu.Unlock()
 	for _, o := range earlier {

@@ -178,7 +178,7 @@ func (e *Executor) tryBeginAttempt(t *task) (w *wait) {
 		w = cmp.Or(e.whyDataCapWaits(t), e.whyDownloadWaits(t))
 	case needs == needsChange:
 		w = e.whyChangeWaits(t)
-		if w == nil && t.cmd.Kind == api.KindReboot {
+		if w == nil {
 			w = e.waitBehindEarlierChanges(t)
 		}
 	case needs == needsWindow:
