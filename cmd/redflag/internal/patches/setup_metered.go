@@ -145,9 +145,26 @@ func (m *meteredStep) explain(ctx context.Context, s *setup, name string) error 
 	} else {
 		s.sayf("  %s: the data cap is for the whole site %s, with %s", name, site.Name, cli.Counted(site.Machines, "machine"))
 	}
-	if len(site.Nodes) > 0 {
-		cli.Warn(s.cmd, cli.Plain("the data cap may have no effect: node "+someOf(site.Nodes)+" is in the same network as the site, so downloads from that node are not counted"),
-			"you can go on: the data cap applies once the site reaches its node over the metered link")
+	if m.capped[name] {
+		return s.checkNoVoter(ctx, name, site.Nodes)
+	}
+	return nil
+}
+
+// checkNoVoter refuses an answer that the cluster would refuse only after the setup has begun its changes.
+func (s *setup) checkNoVoter(ctx context.Context, name string, nodesAtSite []string) error {
+	if len(nodesAtSite) == 0 {
+		return nil
+	}
+	var nodes []api.Node
+	if err := s.get(ctx, "/v1/nodes", &nodes); err != nil {
+		return err
+	}
+	for _, n := range nodes {
+		if !n.NonVoter && slices.Contains(nodesAtSite, n.ID) {
+			return api.Errorf(api.CodeInvalid, "a data cap would not hold for %s: the voting node %s is in its network", name, n.ID).
+				WithHint("restart that node with --non-voter, or set the cap once the machines are behind their metered link")
+		}
 	}
 	return nil
 }
