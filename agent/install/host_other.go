@@ -18,7 +18,7 @@ func (h *Host) systemReboot(ctx context.Context) []string {
 	if _, err := exec.LookPath("systemctl"); err != nil {
 		return []string{"reboot"}
 	}
-	if h.Machine != nil && len(comeback.Inhibiting(ctx, h.Machine.System)) > 0 { // they are overruled, which systemd 257 must be told
+	if h.Machine != nil && comeback.IsShutdownBlocked(ctx, h.Machine.System) { // the caller has overruled that, which systemd 257 must be told
 		return []string{"systemctl", "reboot", "--ignore-inhibitors"}
 	}
 	return []string{"systemctl", "reboot"}

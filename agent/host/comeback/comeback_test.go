@@ -137,12 +137,14 @@ func TestObstacleStaysWhileSystemdIsSilent(t *testing.T) {
 	require.Empty(t, Obstacles{service}.Remaining(Obstacles{backup}))
 }
 
-const inhibitors = `a(ssssuu) 4 "shutdown" "Unattended Upgrades Shutdown" "Stop ongoing upgrades" "delay" 0 712 ` +
+const inhibitors = `a(ssssuu) 5 "shutdown" "till" "user session inhibited" "block" 1000 1844 ` +
+	`"shutdown" "Unattended Upgrades Shutdown" "Stop ongoing upgrades" "delay" 0 712 ` +
 	`"handle-power-key" "gdm" "GNOME handling keypresses" "block" 120 900 "shutdown" "editor" "unsaved" "block-weak" 1000 5 ` +
 	`"sleep:shutdown" "caf\303\251" "\"today\'s\" sales" "block" 0 4242`
 
 func TestOnlyInhibitorsThatBlockAShutdownCount(t *testing.T) {
-	found := parseInhibitors(inhibitors)
+	require.Len(t, parseInhibitors(inhibitors), 2, "systemd 257 heeds that of the desktop too")
+	found := obstaclesAmong(parseInhibitors(inhibitors))
 	require.Len(t, found, 1)
 	require.Equal(t, `"café" inhibits a shutdown: "\"today's\" sales"`, found[0].Reason)
 }
@@ -151,7 +153,7 @@ func FuzzAnswers(f *testing.F) {
 	f.Add(inhibitors)
 	f.Add("Id=a.service\nWantedBy=a.service\nActiveState=active\n\n")
 	f.Fuzz(func(t *testing.T, out string) {
-		require.NotContains(t, parseInhibitors(out).String(), "\n")
+		require.NotContains(t, obstaclesAmong(parseInhibitors(out)).String(), "\n")
 		(&units{sys: &system.System{}, byName: parseUnits(out)}).unstartedServices()
 	})
 }
