@@ -44,6 +44,15 @@ func (e *Executor) decideReboot(ctx context.Context, t *task) error {
 	return e.deferReboot(t, found)
 }
 
+// obstaclesToRollback returns the obstacles that the reboot of a task's rollback would meet. Only fatal ones keep a failed
+// install from undoing itself.
+func (e *Executor) obstaclesToRollback(ctx context.Context, t *task) comeback.Obstacles {
+	if t.Install.IsRollback {
+		return e.comeback().All(ctx)
+	}
+	return e.comeback().Fatal()
+}
+
 // heedsObstacles reports whether obstacles count for a task's restart. They do not if an operator has forced the reboot, nor if
 // an update module restarts something itself, which need not be the machine.
 func (t *task) heedsObstacles() bool {

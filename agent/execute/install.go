@@ -7,6 +7,7 @@ import (
 	"io"
 	"math"
 	"os/exec"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -140,6 +141,8 @@ func (e *Executor) continueInstall(ctx context.Context, t *task) error {
 		NoReboot:   !e.allowReboot,
 		WindowOpen: func() bool { return e.windowOpen(t) },
 		SkipsEmpty: t.terms.SkipsEmpty,
+		// The steps of a rollback must agree on the answer.
+		RollbackStaysUp: sync.OnceValue(func() string { return e.obstaclesToRollback(context.WithoutCancel(ctx), t).String() }),
 		// A service may need its lock to start.
 		RestartsOutdated: func() { freeing.Reset(containersStop) },
 		Watch: func(s install.Stage) {

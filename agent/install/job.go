@@ -174,6 +174,8 @@ type Job struct {
 	RestartsOutdated func()
 	// NoReboot is true if the agent's configuration forbids patch sets to reboot the machine.
 	NoReboot bool
+	// RollbackStaysUp, if not nil, says why the machine would defer the reboot of this job's rollback, or returns "".
+	RollbackStaysUp func() string
 	// WindowOpen reports whether the machine's maintenance window is open now; nil means that it always is.
 	WindowOpen func() bool
 	// SkipsEmpty is true if a patch set that changes nothing may end early, without becoming the current version. See api.Terms.
