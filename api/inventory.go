@@ -118,6 +118,8 @@ type Inventory struct {
 	ServicesUnknown bool `json:"services_unknown,omitempty" cbor:"25,keyasint,omitempty"`
 	// SourceStatus has each package source, those with an error first.
 	SourceStatus []SourceStatus `json:"source_status,omitempty" cbor:"26,keyasint,omitempty"`
+	// StaysUp says that the machine would leave out a reboot: it may not reboot, or would not come back as it is.
+	StaysUp bool `json:"stays_up,omitempty" cbor:"27,keyasint,omitempty"`
 }
 
 // Unknown reports whether the machine may lack updates that i does not list, because its

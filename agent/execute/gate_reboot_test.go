@@ -34,7 +34,9 @@ func TestDeferredRebootIsInTheScanWhileItIsTrue(t *testing.T) {
 	need := func() string { return k.scanMachine(t.Context(), k.log).Reboot }
 	k.comesUp("one")
 	require.Contains(t, failures.WhyDeferred(need()), "passphrase")
+	require.True(t, k.scanMachine(t.Context(), k.log).StaysUp)
 	require.NoError(t, os.Remove(k.system.Path("etc/crypttab")))
+	require.False(t, k.scanMachine(t.Context(), k.log).StaysUp)
 	require.Equal(t, "an operator has asked for it", need())
 	k.comesUp("two")
 	require.Empty(t, need())

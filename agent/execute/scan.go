@@ -95,6 +95,7 @@ func (e *Executor) scanMachine(ctx context.Context, log hclog.Logger) *api.Inven
 	e.scanOutdated.Store(false)
 	inv := e.system.Scan(ctx, e.settings().SecuritySources()...)
 	e.system.MarkNeedsExcluded(ctx, inv, e.excluded())
+	inv.StaysUp = !e.allowReboot || e.comeback().All(ctx).NeedPerson()
 	installed, err := e.versions.Installed()
 	if err != nil {
 		log.Warn("reading installed artifacts failed", telemetry.KeyError, err)

@@ -50,6 +50,8 @@ type evidence struct {
 	Runs api.PackageBits `cbor:"16,keyasint,omitempty"`
 	// TurnUntil is when the machine's short turn can end, during its soak. It is zero once the machine has been well then.
 	TurnUntil time.Time `cbor:"17,keyasint,omitzero"`
+	// Unbooted is set instead of Runs if the machine is healthy, but has left out the reboot for the set's kernel.
+	Unbooted api.PackageBits `cbor:"18,keyasint,omitempty"`
 }
 
 func (e *evidence) isSilent() bool {

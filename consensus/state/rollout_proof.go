@@ -30,17 +30,19 @@ func (t *tx) noteProof(c *command, row *executionRow, log *api.ExecutionLog) {
 	if result.Tried != nil {
 		tried = *result.Tried
 	}
-	if result.Skipped && t.machine.index.patchSetOf(&c.rollout).isReleaseUpgrade() { // the machine already had the new release, so it has not tested the upgrade
-		tried = false
-	}
-	v.Untried = !tried || v.Unhealthy
+	set := t.machine.index.patchSetOf(&c.rollout)
+	hadRelease := result.Skipped && set.isReleaseUpgrade() // so the machine has not tested the upgrade
+	v.Untried = !tried || hadRelease || v.Unhealthy
 	v.Unchanged = v.Untried && result.Installed == 0
 	if result.Unchanged {
 		// The machine has not changed, so the other machines of its site need not wait while it is observed.
 		row.Groups = nil
 	}
-	if !v.Untried {
-		v.Runs = runningVersions(t.machine.index.patchSetOf(&c.rollout), result)
+	switch {
+	case !v.Untried:
+		v.Runs = runningVersions(set, result)
+	case t.hasNewRules() && result.Versions != nil && !hadRelease && !v.Unhealthy: // if it has versions, only the reboot is missing
+		v.Unbooted = runningVersions(set, result)
 	}
 }
 
@@ -83,9 +85,12 @@ func unionOfBits(a, b api.PackageBits) api.PackageBits {
 }
 
 // countProof adds the package versions that a machine runs to p.Proved, the versions that are known to work. It does so
-// only after the machine has stayed healthy for its observation period (soak).
+// only after the machine has stayed healthy for its observation period (soak). The same goes for p.Unbooted.
 func (t *tx) countProof(c *command, p *progressRow, before, row *executionRow) {
 	v := &row.Evidence
+	if len(v.Unbooted) > 0 && row.countsAsSuccess() {
+		p.Unbooted, v.Unbooted = unionOfBits(p.Unbooted, v.Unbooted), nil
+	}
 	if len(v.Runs) == 0 || !row.countsAsSuccess() {
 		return
 	}

@@ -12,7 +12,7 @@ import (
 // The rollout of a patch set does not halt if its canaries lack a package or are unhealthy, nor does that of a policy
 // wait for ever if they stay offline. Instead, a machine of a later wave goes first as a substitute canary: a stand-in.
 // Stand-ins run one at a time, in their own maintenance windows. A canary that has failed or gone silent during its change
-// gets no stand-in.
+// gets no stand-in. A reboot takes stand-ins too, for canaries that stay up.
 
 const (
 	// canaryPatience is how long a wave waits for canaries that are all offline.
@@ -20,14 +20,18 @@ const (
 	// maxStandIns limits the substitute canaries that prove no further version, in a wave in which some machine has already
 	// succeeded. Otherwise a version that all machines keep back would make them install one by one.
 	maxStandIns = 3
+	// maxRebootSeekers limits the substitute canaries of a rollout that seeks a machine which boots its kernel. It matters
+	// only if machines stay up although their scans have not foretold that.
+	maxRebootSeekers = 10
 	// listedStandIns is the maximum number of substitute canaries that a rollout lists.
 	listedStandIns = 20
 )
 
 // takesStandIns reports whether a rollout may use machines of later waves as substitute canaries, to test a patch set
-// when the wave's own machines cannot. It may only do so before its last wave.
+// or a reboot when the wave's own machines cannot. It may only do so before its last wave.
 func (x *index) takesStandIns(a *activeRollout) bool {
-	return a.current != nil && (x.isOfPolicy(a) || (a.row.Plan.Completed && x.patchSetOf(&a.row) != nil))
+	isSetOrReboot := x.patchSetOf(&a.row) != nil || a.row.Kind == api.KindReboot
+	return a.current != nil && (x.isOfPolicy(a) || (a.row.Plan.Completed && isSetOrReboot))
 }
 
 // isOfPolicy reports whether a patch policy has created a rollout.
@@ -78,7 +82,7 @@ func (t *tx) keepWaveOpenIfUntested(a *activeRollout, p *progressRow) bool {
 		return true
 	case wave.Succeeded == 0:
 		return t.seekFirstProof(a, p)
-	case p.Wave > 1, wave.Failed > 0, !a.row.Plan.Completed && standIns.AndCardinality(a.succeeded) >= maxStandIns:
+	case a.row.Kind == api.KindReboot, p.Wave > 1, wave.Failed > 0, !a.row.Plan.Completed && standIns.AndCardinality(a.succeeded) >= maxStandIns:
 		return false
 	}
 	return t.seekFurtherProof(a, p)
@@ -91,17 +95,16 @@ func (t *tx) anyFailed(a *activeRollout, agents *roaring.Bitmap) bool {
 	})
 }
 
-// seekFirstProof looks for a machine of a later wave (a stand-in) to test a patch set that no machine of the current
-// wave runs. Any machine that may need one of the set's packages qualifies. The result reports whether the current wave
-// must stay open.
+// seekFirstProof looks for a machine of a later wave (a stand-in) to test a patch set or a reboot that no machine of the
+// current wave has tested. The result reports whether the current wave must stay open.
 func (t *tx) seekFirstProof(a *activeRollout, p *progressRow) bool {
 	if p.Wave > 1 && a.current.IsEmpty() { // all machines of this wave have already run in an earlier one
 		return false
 	}
-	lacking := t.standInCandidates(a, t.machine.index.patchSetOf(&a.row).unprovedVersions(nil), true)
-	if len(lacking) == 0 && len(p.Proved) == 0 {
-		lacking = t.machine.index.candidatesDespiteScans(a)
+	if len(p.Unbooted) > 0 {
+		return t.seekMachineThatReboots(a, p)
 	}
+	lacking := t.candidatesForFirstProof(a, p)
 	if t.addStandIn(a, p, lacking) {
 		return true
 	}
@@ -118,6 +121,24 @@ func (t *tx) seekFirstProof(a *activeRollout, p *progressRow) bool {
 	return offline > 1
 }
 
+// seekMachineThatReboots is seekFirstProof after machines have installed a set well, but have not booted its kernel. A machine
+// that would boot it goes next, alone. Without one, a few others test the versions that no machine has installed, and
+// then the wave passes.
+func (t *tx) seekMachineThatReboots(a *activeRollout, p *progressRow) bool {
+	set := t.machine.index.patchSetOf(&a.row)
+	if len(p.StandIns) < maxRebootSeekers {
+		all := withoutHindered(t.standInCandidates(a, set.unprovedVersions(nil), true))
+		if t.addStandIn(a, p, thoseThatReboot(all)) {
+			return true
+		}
+	}
+	if p.Wave > 1 || len(p.StandIns) >= maxStandIns {
+		return false
+	}
+	untested := set.unprovedVersions(unionOfBits(p.Proved, p.Unbooted))
+	return t.addStandIn(a, p, withoutHindered(t.standInCandidates(a, untested, false)))
+}
+
 // seekFurtherProof looks for a healthy machine of a later wave (a stand-in) to test the package versions that the
 // current wave has not tested. The result reports whether the current wave must stay open.
 func (t *tx) seekFurtherProof(a *activeRollout, p *progressRow) bool {
@@ -131,7 +152,10 @@ func (t *tx) seekFurtherProof(a *activeRollout, p *progressRow) bool {
 		// the wave waits.
 		return true
 	}
-	lacking := slices.DeleteFunc(t.standInCandidates(a, unproved, false), func(l standInCandidate) bool { return l.hindered })
+	lacking := withoutHindered(t.standInCandidates(a, unproved, false))
+	if len(p.Unbooted) > 0 {
+		lacking = preferThoseThatReboot(lacking)
+	}
 	if !a.row.Plan.Completed {
 		return t.addStandIn(a, p, lacking)
 	}

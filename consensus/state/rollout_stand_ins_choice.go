@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/RoaringBitmap/roaring/v2"
@@ -17,6 +18,7 @@ type standInCandidate struct {
 	lacks    int  // the number of unproved versions that it would install; 0 if it has no scan
 	late     bool // the plan does not put it into the next wave
 	alone    bool // no other machine has its label "site"
+	staysUp  bool // its scan says that it would leave out a reboot
 }
 
 // compareStandIns sorts the better substitute canary first.
@@ -40,6 +42,49 @@ func falseFirst(a, b bool) int {
 	return -1
 }
 
+func withoutHindered(all []standInCandidate) []standInCandidate {
+	return slices.DeleteFunc(all, func(l standInCandidate) bool { return l.hindered })
+}
+
+func thoseThatReboot(all []standInCandidate) []standInCandidate {
+	return slices.DeleteFunc(slices.Clone(all), func(l standInCandidate) bool { return l.staysUp })
+}
+
+// preferThoseThatReboot returns the candidates that would reboot if one of them is available, and otherwise all.
+func preferThoseThatReboot(all []standInCandidate) []standInCandidate {
+	if some := thoseThatReboot(all); slices.ContainsFunc(some, func(l standInCandidate) bool { return !l.offline && !l.hindered }) {
+		return some
+	}
+	return all
+}
+
+// candidatesForFirstProof returns the machines of later waves that could test a rollout: any for a reboot, and for a patch
+// set those that may need one of its packages.
+func (t *tx) candidatesForFirstProof(a *activeRollout, p *progressRow) (all []standInCandidate) {
+	x := t.machine.index
+	if a.row.Kind == api.KindReboot {
+		next := x.preferredForNextWave(a)
+		for _, ordinal := range roaring.And(a.waiting, x.all).ToArray() {
+			all = append(all, x.candidateAt(a, ordinal, next))
+		}
+		return preferThoseThatReboot(all)
+	}
+	all = t.standInCandidates(a, x.patchSetOf(&a.row).unprovedVersions(nil), true)
+	if len(all) == 0 && len(p.Proved) == 0 {
+		return x.candidatesDespiteScans(a)
+	}
+	return all
+}
+
+// candidateAt describes a machine, except for what it lacks. next is the result of preferredForNextWave.
+func (x *index) candidateAt(a *activeRollout, ordinal uint32, next *roaring.Bitmap) standInCandidate {
+	site := x.byLabel["site="+x.rows[ordinal].Agent.Labels["site"]]
+	return standInCandidate{
+		ordinal: ordinal, offline: a.offline.Contains(ordinal), hindered: x.isInBrokenGroup(a, ordinal),
+		late: !next.Contains(ordinal), alone: site == nil || site.GetCardinality() < 2, staysUp: x.updates[ordinal].staysUp,
+	}
+}
+
 // standInCandidates returns the machines of later waves that would install some of the wanted package versions. If
 // unscanned is set, it also returns machines without a scan.
 func (t *tx) standInCandidates(a *activeRollout, wanted map[api.PackageVersion]bool, unscanned bool) (all []standInCandidate) {
@@ -57,19 +102,17 @@ func (t *tx) standInCandidates(a *activeRollout, wanted map[api.PackageVersion]b
 	}
 	next := x.preferredForNextWave(a)
 	for _, ordinal := range roaring.And(a.waiting, x.all).ToArray() {
-		agent := &x.rows[ordinal].Agent
-		l := standInCandidate{ordinal: ordinal, offline: a.offline.Contains(ordinal), late: !next.Contains(ordinal)}
 		listed, scanned := x.updates[ordinal]
+		lacks := 0
 		if scanned {
-			l.lacks = count(agent, listed)
+			lacks = count(&x.rows[ordinal].Agent, listed)
 		}
 		unknown := unscanned && !scanned
-		if l.lacks == 0 && !unknown {
+		if lacks == 0 && !unknown {
 			continue
 		}
-		site := x.byLabel["site="+agent.Labels["site"]]
-		l.alone = site == nil || site.GetCardinality() < 2
-		l.hindered = x.isInBrokenGroup(a, ordinal)
+		l := x.candidateAt(a, ordinal, next)
+		l.lacks = lacks
 		all = append(all, l)
 	}
 	return all

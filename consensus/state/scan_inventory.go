@@ -31,6 +31,7 @@ func (t *tx) putInventory(agentID string, inv *api.Inventory, known *KnownParts)
 	var before inventoryRow
 	t.get(key, &before)
 	row := inventoryRow{Inventory: *inv.Trim()}
+	row.StaysUp = row.StaysUp && t.hasNewRules() // nodes at Floor do not read it
 	if known != nil {
 		row.System = known.System
 		row.Patches = slices.Clip(known.Patches)
@@ -77,6 +78,7 @@ func (t *tx) deleteInventory(agentID string) {
 type listedUpdates struct {
 	patches unique.Handle[string] // a copy of inventoryRow.Patches
 	partial bool                  // the row has further updates, which are not shared
+	staysUp bool                  // the machine would not boot a kernel among them
 }
 
 func (x *index) loadScans(r pebble.Reader) error {
@@ -103,7 +105,7 @@ func (x *index) noteScan(agentID string, row *inventoryRow) {
 	}
 	x.setSystem(ordinal, x.systemOf(row))
 	if !row.At.IsZero() {
-		x.updates[ordinal] = listedUpdates{patches: unique.Make(string(row.Patches)), partial: len(row.Updates) > 0}
+		x.updates[ordinal] = listedUpdates{patches: unique.Make(string(row.Patches)), partial: len(row.Updates) > 0, staysUp: row.StaysUp}
 	}
 }
 

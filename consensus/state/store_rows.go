@@ -205,6 +205,8 @@ type progressRow struct {
 	// InVain counts the stand-ins that have proved none.
 	Unproved int `cbor:"24,keyasint,omitempty"`
 	InVain   int `cbor:"25,keyasint,omitempty"`
+	// Unbooted is like Proved, for the machines that have left out the reboot for the set's kernel.
+	Unbooted api.PackageBits `cbor:"26,keyasint,omitempty"`
 }
 
 // waveCounts returns the progress of the open wave.

@@ -60,6 +60,11 @@ func (all Obstacles) MayEndSoon() bool {
 	return len(all) > 0 && !slices.ContainsFunc(all, func(o Obstacle) bool { return o.Kind != Inhibitors })
 }
 
+// NeedPerson reports whether one of the obstacles is certain, and lasts until a person removes it.
+func (all Obstacles) NeedPerson() bool {
+	return slices.ContainsFunc(all, func(o Obstacle) bool { return o.Kind != Inhibitors && o.Kind != Unknown })
+}
+
 // Remaining returns those of the obstacles that a later look has found again, or could not rule out.
 func (all Obstacles) Remaining(later Obstacles) Obstacles {
 	blind := slices.ContainsFunc(later, func(o Obstacle) bool { return o.Kind == Unknown })
