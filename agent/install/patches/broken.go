@@ -171,5 +171,5 @@ func (p *Installer) removeBrokenNewPackages(ctx context.Context, job *install.Jo
 	for _, c := range left {
 		removals = append(removals, patchset.Inverse(c).PackageChange)
 	}
-	return p.keepingBootable(removals, func() error { return p.run(ctx, job, manager.Remove(left, job.StepTimeout())) })
+	return p.keepingBootable(job, removals, func() error { return p.run(ctx, job, manager.Remove(left, job.StepTimeout())) })
 }

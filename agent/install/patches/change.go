@@ -110,7 +110,7 @@ func (p *Installer) runPackageManager(ctx context.Context, job *install.Job) err
 	if err != nil {
 		return err
 	}
-	err = p.configuration(job, manager).RollBack(ctx, job.Old, plan.Changes, func() error { return p.keepingBootable(plan.Changes, run) })
+	err = p.configuration(job, manager).RollBack(ctx, job.Old, plan.Changes, func() error { return p.keepingBootable(job, plan.Changes, run) })
 	return p.eraseKernels(ctx, job, err)
 }
 

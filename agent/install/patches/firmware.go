@@ -43,18 +43,24 @@ func (p *Installer) repairFirmware(job *install.Job) {
 // keepingBootable calls run, which makes the changes of a rollback, so that the machine can lose its power at any time.
 // It restores the firmware's copy again afterwards, because a downgrade may have rebuilt the initramfs of a kernel
 // that was about to leave.
-func (p *Installer) keepingBootable(changes []api.PackageChange, run func() error) error {
-	leaves := func(release string) bool {
-		return slices.ContainsFunc(changes, func(c api.PackageChange) bool {
-			_, of := kernelname.Split(kernelname.WithoutSignature(c.Name))
-			return c.Version == "" && kernelname.IsImage(c.Name) && of == kernelname.Parse(release)
-		})
+func (p *Installer) keepingBootable(job *install.Job, changes []api.PackageChange, run func() error) error {
+	var removed []kernelname.Release
+	for _, c := range changes {
+		if _, release := kernelname.Split(kernelname.WithoutSignature(c.Name)); c.Version == "" && kernelname.IsImage(c.Name) && release.Version != "" {
+			removed = append(removed, release)
+		}
 	}
-	if why := p.loader().WhyNeeded(leaves); why != "" {
-		return kernelStaysError(why)
+	if len(removed) == 0 { // trouble with the firmware's partition must not hold up other packages
+		return run()
 	}
-	if err := p.restoreFirmware(leaves); err != nil {
-		return err
+	leaves := func(release string) bool { return slices.Contains(removed, kernelname.Parse(release)) }
+	if !transaction.Pending(p.transactionDir(job)) { // otherwise the removal has begun, and run must await it
+		if why := p.loader().WhyNeeded(leaves); why != "" {
+			return kernelStaysError(why)
+		}
+		if err := p.restoreFirmware(leaves); err != nil {
+			return err
+		}
 	}
 	err := run()
 	if errors.Is(err, transaction.ErrDetached) {

@@ -143,3 +143,14 @@ func TestPiKeepsAKernelThatItsAdministratorHasCopied(t *testing.T) {
 	require.Contains(t, b.Packages(t), "solid 1.0 installed")
 	b.requireFirmware(t, newPi)
 }
+
+func TestPiRollsBackOtherPackagesWhileItsFirmwareCannotBeWritten(t *testing.T) {
+	b := newPiBox(t)
+	b.Write(t, "root/boot/firmware/initramfs8", "an earlier initramfs of the kernel "+oldPi+"v8")
+	require.NoError(t, os.Mkdir(b.Path("root/boot/firmware/initramfs8.redflag"), 0o700))
+	ran := false
+	downgrade := []api.PackageChange{{Name: "solid", Installed: "2.0", Version: "1.0"}}
+	p := &Installer{host: &b.e.Host}
+	require.NoError(t, p.keepingBootable(nil, downgrade, func() error { ran = true; return nil }))
+	require.True(t, ran)
+}

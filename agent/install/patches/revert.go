@@ -317,7 +317,7 @@ func (p *Installer) runRollback(ctx context.Context, job *install.Job, manager p
 	}
 	stopped, cancel := transaction.UntilStop(ctx, job.Stop)
 	defer cancel()
-	err = p.keepingBootable(plan.Changes, func() error { return transaction.Run(stopped, p.transactionDir(job), command, out) })
+	err = p.keepingBootable(job, plan.Changes, func() error { return transaction.Run(stopped, p.transactionDir(job), command, out) })
 	if err != nil && !errors.Is(err, transaction.ErrDetached) {
 		err = fmt.Errorf("%w: %s", err, out.String())
 	}
