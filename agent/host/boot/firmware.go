@@ -100,13 +100,16 @@ func (c piCopy) original() (Kernel, bool) {
 }
 
 // isOrphan reports whether the image is cut short, or its kernel has been removed. A kernel that was built by hand, or
-// has come from rpi-update, has modules but no image in /boot.
+// has come from rpi-update, has modules but no image in /boot, or is running.
 func (c piCopy) isOrphan() bool {
 	if _, ok := c.original(); ok {
 		return false
 	}
 	if slices.ContainsFunc(c.kernelsOf(c.flavour), c.isStartOf) {
 		return true
+	}
+	if _, packaged := piFlavours[kernelname.Parse(Of(c.sys).running()).Flavour]; !packaged {
+		return false
 	}
 	modules, _ := filepath.Glob(c.sys.Path("lib/modules/*/kernel")) // the pattern is valid
 	return !slices.ContainsFunc(modules, func(dir string) bool {
@@ -210,7 +213,16 @@ func isReadOnly(path string) bool {
 	return durable.IsReadOnly(err)
 }
 
+// removeStaged frees the room of the large files that a power cut has left.
+func (c piCopy) removeStaged() {
+	_ = os.Remove(c.image + staged) // usually there is none
+	if c.initramfs != "" {
+		_ = os.Remove(c.initramfs + staged)
+	}
+}
+
 func (c piCopy) restore(leaves Match) error {
+	defer c.removeStaged()
 	k, files, err := c.plan(leaves)
 	if len(files) == 0 {
 		return err

@@ -129,7 +129,7 @@ func (l Loader) lastingEntry(k Kernel) string {
 // runsKernelInstall reports whether the removal of a kernel's package does that. The packages for rpm have it built in.
 func (l Loader) runsKernelInstall() bool {
 	scripts, _ := filepath.Glob(l.sys.Path("etc/kernel/postrm.d/*")) // the pattern is valid
-	return !l.sys.Exists("var/lib/dpkg/status") || slices.ContainsFunc(scripts, func(script string) bool {
+	return !l.sys.Exists("etc/debian_version") || slices.ContainsFunc(scripts, func(script string) bool {
 		return strings.Contains(l.config(l.shown(script)), "kernel-install")
 	})
 }

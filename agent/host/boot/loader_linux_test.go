@@ -18,7 +18,7 @@ import (
 func loaderMachine(t *testing.T, flavour string, layers ...map[string]string) (machine, *strings.Replacer) {
 	t.Helper()
 	m := machine{Of(&system.System{Root: t.TempDir()}), t}
-	files := map[string]string{"proc/sys/kernel/osrelease": "NEW", "var/lib/dpkg/status": ""}
+	files := map[string]string{"proc/sys/kernel/osrelease": "NEW", "etc/debian_version": ""}
 	for _, release := range []string{"OLD", "NEW"} {
 		files["boot/vmlinuz-"+release] = "kernel " + release
 		files["boot/initrd.img-"+release] = "initramfs " + release
@@ -58,7 +58,7 @@ func TestWhyALoaderNeedsAKernel(t *testing.T) {
 	const removal = "etc/kernel/postrm.d/zz-systemd-boot"
 	systemdBoot := files{removal: `kernel-install remove "$1"`, "efi/loader/entries/id-NEW.conf": "linux /id/linux", "efi/id/linux": "kernel NEW"}
 	redHat := files{
-		"var/lib/dpkg/status": "-", "boot/loader/entries/id-NEW.conf": "linux /vmlinuz-NEW",
+		"etc/debian_version": "-", "var/lib/dpkg/status": "", "boot/loader/entries/id-NEW.conf": "linux /vmlinuz-NEW",
 		"boot/loader/entries/id-0-rescue.conf": "linux /rescue", "boot/rescue": "kernel NEW",
 	}
 	for name, tc := range map[string]struct {
@@ -123,6 +123,7 @@ func TestFirmwareBeforeAReboot(t *testing.T) {
 		"cut between renames":  {files{piInitramfs: "initramfs OLD", piImage + staged: "kernel OLD"}, false, "kernel NEW", "initramfs NEW"},
 		"older kernel by hand": {files{piImage: "kernel OLD"}, false, "kernel OLD", "initramfs OLD"},
 		"own build":            {files{piImage: "mine", "lib/modules/mine/kernel/any": ""}, false, "mine", "initramfs NEW"},
+		"own, without modules": {files{piImage: "mine", "proc/sys/kernel/osrelease": "6.12.9-v8+"}, false, "mine", "initramfs NEW"},
 		"own kernel":           {files{piImage: "mine", piSettings: "KERNEL=no"}, false, "mine", "initramfs NEW"},
 		"own initramfs":        {files{piInitramfs: "mine", piSettings: "INITRAMFS=no"}, false, "kernel NEW", "mine"},
 		"another is booted":    {files{piImage: "ker", piConfig: "kernel=u-boot.bin"}, false, "kernel NEW", "initramfs NEW"},
@@ -133,6 +134,7 @@ func TestFirmwareBeforeAReboot(t *testing.T) {
 		require.Equal(t, tc.risky, risk != "", name)
 		require.NoError(t, l.RestoreFirmware(NoKernel), name)
 		require.Equal(t, releases.Replace(tc.image+tc.initramfs), m.files()[piImage]+m.files()[piInitramfs], name)
+		require.NoFileExists(t, m.sys.Path(piImage+staged), name)
 		risk, _ = l.FirmwareRisk()
 		require.Empty(t, risk, name)
 	}
