@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"slices"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
 
+	"redflag/agent/host/system"
 	"redflag/api"
 	"redflag/internal/containers/registry"
 	"redflag/p2p/contentstore"
@@ -71,6 +71,7 @@ func (h *Handler) fetchAll(ctx context.Context, blobs []registry.Part, size int6
 
 // blobs returns the blobs of an image that this machine can run, and their size in bytes.
 func (h access) blobs(ctx context.Context, image api.ImageObject) (blobs []registry.Part, size int64, err error) {
+	arch := new(system.System).Arch()
 	manifests := []api.ImageObject{image}
 	for i := 0; i < len(manifests); i++ {
 		m, err := h.manifest(ctx, manifests[i])
@@ -79,8 +80,8 @@ func (h access) blobs(ctx context.Context, image api.ImageObject) (blobs []regis
 		}
 		parts := m.Parts
 		if m.MediaType.IsIndex() {
-			if parts = runnable(parts); len(parts) == 0 {
-				return nil, 0, api.Failf(api.ErrorVerify, "image %s is not for linux/%s", image.URL(), runtime.GOARCH)
+			if parts = runnable(parts, arch); len(parts) == 0 {
+				return nil, 0, api.Failf(api.ErrorVerify, "image %s is not for linux/%s", image.URL(), arch)
 			}
 		}
 		for _, p := range parts {
@@ -98,9 +99,9 @@ func (h access) blobs(ctx context.Context, image api.ImageObject) (blobs []regis
 	return blobs, size, nil
 }
 
-// runnable returns the manifests of an index that match this machine, or else those without a platform.
-func runnable(all []registry.Part) []registry.Part {
-	if parts := registry.Select(all, func(p registry.Part) bool { return p.RunsOn(runtime.GOARCH) }); len(parts) > 0 {
+// runnable returns the manifests of an index that match an architecture, or else those without a platform.
+func runnable(all []registry.Part, arch string) []registry.Part {
+	if parts := registry.Select(all, func(p registry.Part) bool { return p.RunsOn(arch) }); len(parts) > 0 {
 		return parts
 	}
 	return registry.Select(all, func(p registry.Part) bool { return p.Platform == nil })
