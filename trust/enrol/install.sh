@@ -104,7 +104,7 @@ download() {
 
 # On Red Hat's systems, sudo does not look in /usr/local/bin. "redflag agent uninstall" removes the link.
 link_for_sudo() {
-  command -v sudo >/dev/null || return 0
+  test "$binary" = /usr/local/bin/redflag && command -v sudo >/dev/null || return 0
   sudo -n sh -c 'command -v redflag' </dev/null >/dev/null 2>&1 || ln -s "$binary" /usr/bin/redflag 2>/dev/null ||
     printf 'warning: %s\n  next: %s\n' "sudo may not find redflag" "type: sudo $binary" >&2
 }
