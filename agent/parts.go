@@ -135,7 +135,7 @@ func (a *Agent) build(ctx context.Context, creds *pki.Credentials, p *parts) err
 	if err != nil {
 		return err
 	}
-	a.adaptToMachine(store.Dir)
+	a.adaptToMachine()
 	store.Keep, store.Budget = a.cfg.KeepVersions, a.cfg.VersionsBudget
 	targets := identity.NewTargetsFrom(a.cfg.DataDir, client, pollCfg.Clock.Now)
 	var (

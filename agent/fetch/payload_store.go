@@ -26,7 +26,8 @@ import (
 )
 
 const (
-	dirContents = "contents"
+	// DirContents is the directory of rebuilt payloads, below the agent's data directory.
+	DirContents = "contents"
 	// suffixPartial marks a file that is still being written. A crash leaves it behind.
 	suffixPartial = ".half"
 )
@@ -51,7 +52,7 @@ type payloadStore struct {
 
 // path returns the file in which a rebuilt payload is stored.
 func (s *payloadStore) path(sha256 string) string {
-	return filepath.Join(filepath.Dir(s.versions.Dir), dirContents, sha256)
+	return filepath.Join(filepath.Dir(s.versions.Dir), DirContents, sha256)
 }
 
 // open opens a downloaded payload. The caller verifies what it reads, and closes it.

@@ -32,6 +32,9 @@ import (
 	"redflag/trust/pki"
 )
 
+// Dir is the directory of downloaded payloads, below the agent's data directory.
+const Dir = "swarm"
+
 // Config holds what the swarm needs.
 type Config struct {
 	DataDir string
@@ -162,7 +165,7 @@ func (s *Swarm) join(ctx context.Context) (*peers, error) {
 	id, dial := s.cfg.Credentials.Identity(), dialPeers(s.cfg.network(meter.Payloads), s.cfg.Credentials, s.cfg.Nodes.Nodes.Has)
 	accepted := openPortal(swarmListener{ln, s.cfg.Credentials.PeerServerTLS(pki.ALPNSwarm, pki.ALPNHTTP)}) //nolint:contextcheck // it outlives the call
 	opened, err := p2p.New(p2p.Config{
-		Dir:        filepath.Join(s.cfg.DataDir, "swarm"),
+		Dir:        filepath.Join(s.cfg.DataDir, Dir),
 		Self:       p2p.Peer{ID: id.ID, Region: id.Region},
 		Listener:   accepted,
 		Dial:       dial,

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -27,11 +28,15 @@ var inheritedTypes = []string{"var_lib_t", "init_var_lib_t", "var_t", "mnt_t", "
 
 func isEnabled(s *system.System) bool { return s.Exists("sys/fs/selinux/enforce") }
 
-// LabelPrograms labels dir and its files as programs. Files that are created there later inherit the label. It works
-// within the agent's sandbox. The directory itself comes last, so that the next call completes an interrupted one.
+// LabelPrograms labels dir and its files as programs. Files that are created there later inherit the label, so it
+// creates a missing dir. It works within the agent's sandbox. The directory itself comes last, so that the next call
+// completes an interrupted one.
 func LabelPrograms(s *system.System, dir string) error {
 	if !isEnabled(s) {
 		return nil
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
 	}
 	dir, err := filepath.EvalSymlinks(dir)
 	if err != nil || programLabel(dir) == "" {

@@ -81,15 +81,17 @@ func TestRelabelKeepsTheLabelOfPrograms(t *testing.T) {
 	out, err := exec.CommandContext(t.Context(), s.Program("semodule"), "--install", "testdata/base.cil").CombinedOutput()
 	require.NoError(t, err, string(out))
 
-	const dir = "/srv/red+flag/artifacts"
-	require.NoError(t, AddRule(t.Context(), s, dir))
-	for path, want := range map[string]string{dir: "bin_t", dir + "/app/versions/1/app": "bin_t", dir + "/../identity": "var_lib_t", dir + "2": "var_lib_t"} {
+	const dir, downloads = "/srv/red+flag/artifacts", "/srv/red+flag/swarm"
+	require.NoError(t, AddRules(t.Context(), s, dir, downloads))
+	for path, want := range map[string]string{
+		dir: "bin_t", dir + "/app/versions/1/app": "bin_t", downloads + "/1/link": "bin_t", dir + "/../identity": "var_lib_t", dir + "2": "var_lib_t",
+	} {
 		out, err := exec.CommandContext(t.Context(), "matchpathcon", "-N", "-n", "-f", s.Path("etc/selinux/targeted/contexts/files/file_contexts"), filepath.Clean(path)).CombinedOutput()
 		require.NoError(t, err, string(out))
 		require.Equal(t, "system_u:object_r:"+want+":s0\n", string(out), path)
 	}
 
 	write(t, s.Program("semodule"), "#!/bin/sh\nexit 1")
-	require.NoError(t, AddRule(t.Context(), s, dir), "a later start does not build the policy again")
-	require.Error(t, AddRule(t.Context(), s, "/srv/other/artifacts"))
+	require.NoError(t, AddRules(t.Context(), s, dir, downloads), "a later start does not build the policy again")
+	require.Error(t, AddRules(t.Context(), s, dir, "/srv/other/artifacts"))
 }
