@@ -94,7 +94,7 @@ func (ca *cache) reserve(c api.Content, b *base) (release func(), err error) {
 // add stores content from a source outside the mesh. It returns an error if the bytes do not
 // match c.
 func (ca *cache) add(ctx context.Context, c api.Content, from io.Reader) error {
-	release, err := ca.store.Reserve(c.SHA256, c.Size)
+	release, err := ca.store.ReserveDownload(c.SHA256, c.Size)
 	if err != nil {
 		return err
 	}

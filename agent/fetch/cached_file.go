@@ -180,7 +180,7 @@ func (c *cachedFile) fromNodeOrSwarm(ctx context.Context) (from Source, err erro
 }
 
 // nodesLackRoom reports whether a node has refused a file because of its cache, its disk, its limit on the size of files, or
-// this machine's share of its downloads.
+// its limits on downloads and requests.
 func nodesLackRoom(err error) bool {
 	code := api.CodeOf(err)
 	return code == api.CodeTooLarge || code == api.CodeRateLimited || api.ReasonOf(err) == api.ReasonNoRoom

@@ -25,12 +25,12 @@ const (
 	unpackFactor = 3
 )
 
-// ReserveDownload is like Reserve, but keeps content as excess if the quota cannot hold it beside the content that is
-// needed now. A quota of 0 allows no excess.
+// ReserveDownload is like Reserve, but keeps content as excess if the quota cannot hold it beside the content of the running
+// update. A quota of 0 allows no excess.
 func (s *Store) ReserveDownload(sha256 string, size int64) (release func(), err error) {
 	s.admitting.Lock()
 	defer s.admitting.Unlock()
-	if !s.isExcess(sha256) && s.fitsQuota(sha256, size) {
+	if !s.isExcess(sha256) && s.belongsInQuota(sha256, size) {
 		return s.Reserve(sha256, size)
 	}
 	if !s.fitsAsExcess(sha256, size) {
@@ -53,14 +53,19 @@ func (s *Store) Fits(c api.Content) bool {
 	return c.Size <= min(s.cfg.Quota(), s.cfg.Free()) || s.fitsAsExcess(c.SHA256, c.Size)
 }
 
-// fitsQuota reports whether the quota holds content if everything is evicted that is not needed now.
-func (s *Store) fitsQuota(sha256 string, size int64) bool {
+// belongsInQuota reports whether new content should displace other content. It never displaces what is needed now. It spares
+// what was used within baseAge, such as the earlier layers of its own image, if the disk has room to unpack all excess content.
+func (s *Store) belongsInQuota(sha256 string, size int64) bool {
+	excess := s.excessBytes()
+	spareRecent := excess+size <= (s.cfg.Free()+excess)/(1+unpackFactor)
 	s.mu.Lock()
 	present := slices.Concat(slices.Collect(maps.Keys(s.items)), slices.Collect(maps.Keys(s.reserved)))
 	s.mu.Unlock()
 	slices.Sort(present)
 	for _, other := range slices.Compact(present) {
-		if other != sha256 && s.isNeeded(other) && !s.isExcess(other) {
+		item, _ := s.Get(other)
+		stays := s.isNeeded(other) || spareRecent && time.Since(item.LastUse) <= baseAge
+		if stays && other != sha256 && !s.isExcess(other) {
 			size += s.bytesOf(other)
 		}
 	}
@@ -80,17 +85,24 @@ func (s *Store) fitsAsExcess(sha256 string, size int64) bool {
 	return s.cfg.Quota() > 0 && size <= room/(1+unpackFactor)
 }
 
-// trimExcess ends the stay of expired excess content. It then evicts the least recently used, until the disk has as much
-// free space as the excess content takes, and headroom bytes more.
+// trimExcess moves expired excess content into the quota, or evicts it if it is too large for that. It also evicts the least
+// recently used, until the disk has as much free space as the excess content takes, and headroom bytes more.
 func (s *Store) trimExcess(headroom int64) {
-	for _, sha256 := range s.excessByUse() {
+	byUse := s.excessByUse()
+	if len(byUse) == 0 {
+		return
+	}
+	excess, free, quota := s.excessBytes(), s.cfg.Free(), s.cfg.Quota()
+	for _, sha256 := range byUse {
 		size, idle := s.bytesOf(sha256), s.idleTime(sha256)
 		switch expired := idle > s.lifeOf(sha256); {
 		case s.isNeeded(sha256), size == 0 && idle < trimInterval: // its reservation follows the marker
-		case size == 0, expired && s.usedOfQuota()+size <= s.cfg.Quota():
+		case size == 0, expired && size <= quota:
 			s.unmarkExcess(sha256)
-		case expired, s.excessBytes()+headroom > s.cfg.Free():
+			excess -= size
+		case expired, excess+headroom > free:
 			s.evictExcess(sha256)
+			excess, free = excess-size, s.cfg.Free()
 		}
 	}
 }

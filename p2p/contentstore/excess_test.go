@@ -56,12 +56,43 @@ func TestExcessDisplacesNothingAndExpires(t *testing.T) {
 func TestLayersThatOnlyFitOneByOneAreAllKept(t *testing.T) {
 	s := open(t, t.TempDir(), 100, nil)
 	old := small(t, s, strings.Repeat("o", 30))
+	age(s, old, 2*baseAge)
 	a, finishA, _ := download(t, s, "a", 60)
 	b, finishB, _ := download(t, s, "b", 60)
 	finishA()
 	finishB()
 	s.trim()
 	require.Equal(t, []bool{true, true, true}, holds(s, old, a, b))
+}
+
+func TestImageOfManySmallLayersStaysWhole(t *testing.T) {
+	pull := func(disk int64) (s *Store, files []string) {
+		s = open(t, t.TempDir(), 100, nil)
+		s.cfg.Free = func() int64 { return disk - sizeOf(s.Items()) }
+		files = append(files, small(t, s, strings.Repeat("o", 50)))
+		age(s, files[0], 2*baseAge)
+		for _, letter := range []string{"a", "b", "c", "d"} {
+			layer, finish, _ := download(t, s, letter, 40)
+			finish()
+			files = append(files, layer)
+		}
+		s.trim()
+		return s, files
+	}
+	s, files := pull(230)
+	require.Equal(t, []bool{false, false, false, true, true}, holds(s, files...), "the engine needs the rest of this disk")
+
+	s, files = pull(1000)
+	require.Equal(t, []bool{false, true, true, true, true}, holds(s, files...))
+	for i, layer := range files[1:] {
+		age(s, layer, 2*excessLife-time.Duration(i)*time.Hour)
+		if s.isExcess(layer) {
+			s.excess[layer] = time.Time{}
+		}
+	}
+	s.trim()
+	require.Equal(t, []bool{false, false, false, true, true}, holds(s, files...), "the newest stay, as bases for deltas")
+	require.Empty(t, s.excess)
 }
 
 func TestInterruptedExcessWaitsForTheNextBillingPeriod(t *testing.T) {

@@ -28,7 +28,7 @@ func (s *Store) AddLink(path string, item Item) error {
 	if err := verifyFile(path, item); err != nil {
 		return err
 	}
-	release, err := s.Reserve(item.SHA256, item.Size)
+	release, err := s.ReserveDownload(item.SHA256, item.Size)
 	if err != nil {
 		return err
 	}
