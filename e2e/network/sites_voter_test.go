@@ -56,6 +56,6 @@ func TestDataCapAndVoterExcludeEachOther(t *testing.T) {
 	for _, layer := range [][]string{{"--label", "site=ship"}, {"--region", "sea"}, nil} {
 		_, refusal, err := m.Try(append([]string{"settings", "set", "site.monthly_limit=1GB"}, layer...)...)
 		require.Error(t, err)
-		require.Contains(t, refusal, "restart that node with --non-voter")
+		require.Contains(t, refusal, "otherwise start the node with --non-voter")
 	}
 }

@@ -30,19 +30,28 @@ func (s *Sites) CheckChange(ctx context.Context, c api.SettingsChange) error {
 		if len(voters) > 0 && slices.ContainsFunc(st.machines, func(m *machine) bool { return m.resides() && v.Has(m.Agent) && s.getsCap(m, c) }) {
 			return api.Errorf(api.CodeConflict, "a data cap would not hold in the site %s: the voting node %s is in its network, and downloads every update",
 				s.Namer(v)(st.agents[0]), voters[0]).
-				WithHint("restart that node with --non-voter; if only other sites need the cap, set it for their labels, or first set %s=unlimited for this site",
-					api.SettingSiteMonthlyLimit)
+				WithHint("if only other sites need the cap, set it for their labels, or first set %s=unlimited for this site; "+
+					"if these machines will move, set it when they have left; otherwise %s", api.SettingSiteMonthlyLimit, s.wayToDropVote(voters[0]))
 		}
 	}
 	return nil
 }
 
-// getsCap reports whether a change sets the data cap of a machine, or uncovers the cap of a wider layer.
+// wayToDropVote says how a node becomes a non-voter.
+func (s *Sites) wayToDropVote(node string) string {
+	if slices.ContainsFunc(s.cfg.Replica.State().Nodes(), func(n api.Node) bool { return n.ID != node && !n.NonVoter }) {
+		return "start the node with --non-voter"
+	}
+	return "add a voter outside the site, and then start the node with --non-voter"
+}
+
+// getsCap reports whether a change gives a data cap to a machine that has none. A cap that exists may always be changed, because
+// other sites may be waiting for it to be raised.
 func (s *Sites) getsCap(m *machine, c api.SettingsChange) bool {
 	state := s.cfg.Replica.State()
 	before := state.SettingAfter(m.SettingsTarget, api.SettingSiteMonthlyLimit, api.SettingsChange{})
 	after := state.SettingAfter(m.SettingsTarget, api.SettingSiteMonthlyLimit, c)
-	return isCap(after.Value) && after.Change != before.Change
+	return isCap(after.Value) && !isCap(before.Value)
 }
 
 // isCap reports whether a value of api.SettingSiteMonthlyLimit is a limit.
@@ -59,7 +68,7 @@ func (s *Sites) CheckNewVoter(node, from string) error {
 	if st == nil {
 		return nil
 	}
-	return voterConflict(node, st)
+	return s.voterConflict(node, st)
 }
 
 // CheckOwnVote returns an error if this node is in a site with a data cap, and so should not vote.
@@ -68,12 +77,12 @@ func (s *Sites) CheckOwnVote() error {
 	if st == nil {
 		return nil
 	}
-	return voterConflict(s.cfg.Replica.ID, st)
+	return s.voterConflict(s.cfg.Replica.ID, st)
 }
 
-func voterConflict(node string, st *site) error {
+func (s *Sites) voterConflict(node string, st *site) error {
 	return api.Errorf(api.CodeConflict, "node %s is in the site %s, whose monthly data cap cannot hold beside a voter: a voter downloads every update", node, st.name).
-		WithHint("start the node with --non-voter, or set %s=unlimited for that site", api.SettingSiteMonthlyLimit)
+		WithHint("set %s=unlimited for that site, or %s", api.SettingSiteMonthlyLimit, s.wayToDropVote(node))
 }
 
 // firstCapped returns the first site by name that matches and has a data cap, or nil.

@@ -1,6 +1,7 @@
 package sites
 
 import (
+	"errors"
 	"net"
 	"testing"
 
@@ -27,6 +28,8 @@ func TestDataCapBesideAVoterIsRefused(t *testing.T) {
 		require.ErrorContains(t, b.checkCap(layer, "1GB"), "the voting node "+b.replica.ID, layer)
 		require.NoError(t, b.checkCap(layer, "0B"), layer)
 	}
+	refusal, _ := errors.AsType[*api.Error](b.checkCap("cluster", "1GB"))
+	require.Contains(t, refusal.Hint, "add a voter outside", "the only voter must keep its vote")
 	require.NoError(t, b.checkCap("agent:till", "1GB"))
 
 	b.set("server", api.SettingSiteMonthlyLimit, "0B")
@@ -38,6 +41,7 @@ func TestDataCapBesideAVoterIsRefused(t *testing.T) {
 	b.set("server", api.SettingSiteMonthlyLimit, "") // as an earlier version has allowed
 	require.ErrorContains(t, b.CheckOwnVote(), "192.168.1.0/24")
 	require.NoError(t, b.checkCap("agent:till", "2GB"), "other sites are not affected")
+	require.NoError(t, b.checkCap("cluster", "2GB"), "other sites may wait for more")
 	require.NoError(t, b.checkCap("cluster", ""))
 	require.NoError(t, b.CheckNewVoter("n2", "192.168.1.8:4711"), "a lost voter can be replaced")
 	require.ErrorContains(t, b.CheckNewVoter("n2", "192.0.2.1:4711"), "the site 192.0.2.1,")
