@@ -152,8 +152,7 @@ func (c *cachedFile) fromDelta(ctx context.Context) (Source, error) {
 }
 
 // fromNodeOrSwarm downloads the whole file from a node of the region, or with its help from the swarm, if the file fits into the
-// site's data cap. After a failure, the next source is tried only if a command needs the file, or if the file is too large for
-// the nodes: each machine would otherwise download a copy of its own.
+// site's data cap. After a failure, the next source is tried only if a command needs the file, or if the nodes lack room for it.
 func (c *cachedFile) fromNodeOrSwarm(ctx context.Context) (from Source, err error) {
 	file := c.file
 	err = c.withinDataCap(ctx, nil, file.purpose(), c.costFromNode(file), func(ctx context.Context) error {
@@ -171,7 +170,7 @@ func (c *cachedFile) fromNodeOrSwarm(ctx context.Context) (from Source, err erro
 	switch {
 	case isFinal(ctx, err):
 		return from, err
-	case nodesLackRoom(err) && c.download.origin.Load() != nil:
+	case c.download.turnsToOrigin(err):
 	case !c.jobs.mayWaitForLink(c.download):
 		return tryNext, gaveUpEarlyError{err}
 	}

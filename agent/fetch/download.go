@@ -72,6 +72,12 @@ func commandDownload(purpose meter.Purpose, file File) *download {
 	return d
 }
 
+// turnsToOrigin reports whether the download goes on with the file's origin after an error from the nodes, even if no command
+// needs the file. Each machine would otherwise download a copy of its own.
+func (d *download) turnsToOrigin(err error) bool {
+	return nodesLackRoom(err) && d.origin.Load() != nil
+}
+
 // done returns how many bytes have arrived.
 func (d *download) done() int64 {
 	if p := d.progress.Load(); p != nil {
@@ -100,9 +106,9 @@ func (f *Fetcher) startOrJoin(ctx context.Context, d *download, file File) (api.
 		from, err := f.getIntoCache(ctx, d, file, p)
 		return from.String(), err
 	})
-	if _, early := errors.AsType[gaveUpEarlyError](err); early && mayWaitForLink {
+	if _, early := errors.AsType[gaveUpEarlyError](err); early && (mayWaitForLink || d.turnsToOrigin(err)) {
 		f.cache.fetches.Forget(c.SHA256)
-		err = nil // the caller asks again, which starts a new download for the command
+		err = nil // the caller asks again, which starts a download of its own
 	}
 	if contentstore.IsNoLink(err) { // the link can return at any moment
 		f.cache.fetches.Forget(c.SHA256)

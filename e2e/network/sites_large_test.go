@@ -4,6 +4,7 @@ package network
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -44,10 +45,10 @@ func TestLayerLargerThanTheCacheCrossesOnce(t *testing.T) {
 		engines[id] = harness.NewPodman(t, m.hosts[id], client.Conf)
 	}
 	pushed := 0
-	push := func() (pull func(id string) func() error) {
+	push := func(layers ...int) (pull func(id string) func() error) {
 		pushed++
 		image := fmt.Sprint("app", pushed, ":1")
-		registry.Push(image, largeFile)
+		registry.Push(image, layers...)
 		return func(id string) func() error {
 			m.AwaitEngineAddress(m.hosts[id], images.DefaultAddress)
 			return func() error { return engines[id].Pull(t.Context(), registry.Host+"/"+image) }
@@ -55,13 +56,19 @@ func TestLayerLargerThanTheCacheCrossesOnce(t *testing.T) {
 	}
 	for _, quota := range []string{"node.mirror_quota=20GiB", "node.mirror_quota=4MiB"} {
 		m.Run("settings", "set", quota)
-		require.LessOrEqual(t, m.together(largeFile, m.of("shop"), push()), most, "together, with %s", quota)
-		pull, copies := push(), 0.0
+		require.LessOrEqual(t, m.together(largeFile, m.of("shop"), push(largeFile)), most, "together, with %s", quota)
+		pull, copies := push(largeFile), 0.0
 		for _, id := range m.of("shop") {
 			copies += m.together(largeFile, []string{id}, pull)
 		}
 		require.LessOrEqual(t, copies, most, "one after the other, with %s", quota)
 	}
+	m.Run("settings", "set", "node.mirror_quota=20GiB")
+	pull, copies := push(slices.Repeat([]int{largeFile / 24}, 24)...), 0.0
+	for _, id := range m.of("shop") {
+		copies += m.together(largeFile, []string{id}, pull)
+	}
+	require.LessOrEqual(t, copies, most, "layers that exceed the cache only together")
 	m.Eventually("the layers count as data usage", func() bool { return m.usage("shop").Bill.Traffic.Images.Down >= int64(pushed)*largeFile })
 }
 
