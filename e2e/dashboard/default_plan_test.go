@@ -30,6 +30,7 @@ func TestFormsLeaveThePlanToTheCluster(t *testing.T) {
 	b.typesZeros(m)
 	b.steersWhatIsDone(m)
 	b.rebootsByDefault(m)
+	b.asksBeforeUninstall(m, "a4")
 	b.requireQuiet()
 }
 
