@@ -50,7 +50,7 @@ export function RollBack({ rollout: r, ...button }: { rollout: Rollout } & Butto
   return (
     <ConfirmButton
       {...button} bounded title={`Roll ${rolloutName(r)} back?`} action={changed(r) > 0 ? `Roll back ${plural(changed(r), 'machine')}` : 'Roll back'} danger
-      cli={`redflag rollout rollback ${r.id}${noTurns ? ' --per-site 0' : ''}${now ? ' --now' : ''}`}
+      cli={`redflag rollout rollback ${r.id}${noTurns ? ' --per-site 0' : ''}${now ? ' --now' : ''}${uninstall ? ' --yes' : ''}`}
       onConfirm={(id) => rollBack({ id, plan: { ...(noTurns && { no_turns: true }), ...(now && { at_once: true }) }, ...(uninstall && { uninstall }) }).catch(ask)}
       onOpen={() => { setQuestion(''); setUninstall(false); }} ready={question === '' || uninstall}
       body={(
