@@ -22,8 +22,8 @@ type Holder interface {
 // wildcards makes a name of a pattern.
 var wildcards = strings.NewReplacer("*", "x", "?", "x", "[", "x", "]", "x")
 
-// canHold reports whether an entry may be written into a manager's configuration: it may come from a node. RedFlag's own
-// package is never held, because it could then not be installed again.
+// canHold reports whether an entry may be written into a manager's configuration: it may come from a node. An entry for
+// RedFlag's own package may not, because that could then not be installed again. A wider pattern still covers it.
 func canHold(entry string) bool {
 	name, version, hasVersion := strings.Cut(entry, "=")
 	return api.ValidPackage(wildcards.Replace(name)) && (!hasVersion || api.ValidPackageVersion(version)) && strings.TrimSuffix(name, "*") != "redflag"
