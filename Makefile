@@ -286,7 +286,7 @@ FUZZ_CI := internal/distro/sources/repomd:FuzzParseIndex:30000 internal/distro/s
   trust/pki:FuzzParseRegistrationToken:30000 trust/pki:FuzzSign:30000 \
   trust/pki:FuzzParseIdentity:30000 trust/pki:FuzzVerifyCommand:30000 internal/notify:FuzzMail:5000 \
   node/access:FuzzAuditedAddress:2000 internal/base/secreturl:FuzzRedact:5000 internal/base/configfile:FuzzParse:5000 \
-  agent/fetch/swarm:FuzzDiscovery:30000 p2p/plan:FuzzNews:20000 p2p/workaround:FuzzSafeToDecode:10000 p2p/plain:FuzzParseAnnounce:30000 p2p/plain:FuzzReadMessage:30000 p2p/socket:FuzzTLSRecords:30000 \
+  agent/host/boot:FuzzLoaderSettings:2000 agent/packages/dnf:FuzzMainConfig:5000 agent/fetch/swarm:FuzzDiscovery:30000 p2p/plan:FuzzNews:20000 p2p/workaround:FuzzSafeToDecode:10000 p2p/plain:FuzzParseAnnounce:30000 p2p/plain:FuzzReadMessage:30000 p2p/socket:FuzzTLSRecords:30000 \
   agent/host/boot:FuzzMenu:5000 agent/host/boot:FuzzInitramfs:2000 internal/distro/sources/debrelease:FuzzRewrite:2000 agent/install/slots:FuzzOutput:20000 node/snapshots:FuzzExtract:1000 internal/wire/rootoffer:FuzzFind:2000 internal/wire/shortpoll:FuzzForms:20000 \
   payload/internal/compact:FuzzDecode:2000 payload/internal/compact:FuzzChanges:1000 \
   internal/deltas/chunkdiff:FuzzDelta:2000 internal/deltas/gziptokens:FuzzConvert:20000 internal/deltas/rebuild:FuzzApply:2000 internal/deltas/rebuild:FuzzMake:500 internal/deltas/rebuild:FuzzCheck:2000 internal/deltas/rebuild:FuzzKernel:2000 internal/deltas/pkgbase:FuzzUnpack:2000 internal/deltas/archives:FuzzListing:2000 \
