@@ -248,7 +248,7 @@ var SettingSpecs = withUnits(append([]SettingSpec{
 	{Key: SettingAgentScan, Type: SettingDuration, Default: "24h", Max: "8784h", Scope: ScopeAgent, Description: "how often an agent scans its machine for missing updates; 0s to scan on command only"},
 	{Key: SettingAgentTags, Type: SettingBool, Default: "true", Scope: ScopeAgent, Description: "whether a machine pulls the image that a tag last pointed to when the registry cannot be reached"},
 	{Key: SettingAgentDeltas, Type: SettingText, Default: DeltasAuto, Unit: "auto, always or never", Check: checkDeltas, Scope: ScopeAgent, Description: "when a machine rebuilds packages and layers from deltas; auto if that is quicker than its link, or the link is metered"},
-	{Key: SettingAgentMirror, Type: SettingBytes, Default: "1GiB", Min: "0B", Max: "1024TiB", Scope: ScopeAgent, Description: "disk for packages and image layers that an agent keeps for itself and its neighbours; beyond it the least recently used are deleted"},
+	{Key: SettingAgentMirror, Type: SettingBytes, Default: "1GiB", Min: "0B", Max: "1024TiB", Scope: ScopeAgent, Description: "disk for packages and image layers that an agent keeps for itself and its neighbours; beyond it the least recently used are deleted, but a larger update stays for three days if the disk has room"},
 }, slices.Concat(healthSpecs(), eventSpecs, poolSpecs, regionSpecs, otlpSpecs)...))
 
 const unitOfSchedule = "hours, such as mon-fri 08:00-18:00 Europe/Berlin down=2mbit up=1mbit"
