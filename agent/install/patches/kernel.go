@@ -51,6 +51,8 @@ func (p *Installer) whyKernelStays(job *install.Job) string {
 		return "its reboot waits for the maintenance window"
 	case !mayRebootInRollback(job):
 		return "the patch set or the agent allows no reboot"
+	case job.RollbackStaysUp != nil && job.RollbackStaysUp() != "":
+		return "the machine would defer its reboot: " + job.RollbackStaysUp()
 	case old == "" || old == m.RunningKernel():
 		if !m.HasOlderKernel() {
 			return "the machine has no older kernel with its initrd and modules"

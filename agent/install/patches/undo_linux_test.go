@@ -228,6 +228,7 @@ func TestRollbackOfTheRunningKernel(t *testing.T) {
 		"is the last":    {bad, "no longer installed", true},
 		"no initrd":      {bad, "no older kernel", true},
 		"no restart":     {bad, "allows no reboot", true},
+		"deferred":       {bad, "would defer its reboot: a disk asks", true},
 		"held":           {bad, "on hold", true},
 		"needed":         {bad, "is needed", true},
 	} {
@@ -249,7 +250,11 @@ func TestRollbackOfTheRunningKernel(t *testing.T) {
 			start := install.Progress{New: *before, Old: set, IsRollback: true}
 			unhealthy := install.Progress{New: *set, Old: before, Stage: install.StageReverting, Cause: &api.Failure{Class: api.ErrorHealth}}
 			run := func() error {
-				return e.Run(t.Context(), &install.Job{Progress: start, NoReboot: name == "no restart", Save: b.Save, Log: hclog.NewNullLogger()})
+				job := &install.Job{Progress: start, NoReboot: name == "no restart", Save: b.Save, Log: hclog.NewNullLogger()}
+				if name == "deferred" {
+					job.RollbackStaysUp = func() string { return "a disk asks" }
+				}
+				return e.Run(t.Context(), job)
 			}
 			switch name {
 			case "partial", "no restart":
