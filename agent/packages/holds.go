@@ -1,6 +1,7 @@
 package packages
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -29,15 +30,26 @@ func canHold(entry string) bool {
 	return api.ValidPackage(wildcards.Replace(name)) && (!hasVersion || api.ValidPackageVersion(version)) && strings.TrimSuffix(name, "*") != "redflag"
 }
 
+// negatedClass matches a part of a pattern such as [^x], which the managers do not read alike.
+var negatedClass = regexp.MustCompile(`\[\^[^\]]*\]`)
+
+// asHolds returns the holds for some entries. Where a pattern cannot be written, its hold covers more.
+func asHolds(entries excluded.Packages) (holds excluded.Packages) {
+	for _, entry := range entries {
+		holds = append(holds, negatedClass.ReplaceAllString(entry, "?"))
+	}
+	return holds
+}
+
 // AddHolds holds further entries, and returns all that are held.
 func (m *Manager) AddHolds(entries excluded.Packages) (excluded.Packages, error) {
-	return m.changeHolds(func(held excluded.Packages) excluded.Packages { return append(held, entries...) })
+	return m.changeHolds(func(held excluded.Packages) excluded.Packages { return append(held, asHolds(entries)...) })
 }
 
 // ReleaseHolds releases some entries, and returns those that are still held.
 func (m *Manager) ReleaseHolds(entries excluded.Packages) (excluded.Packages, error) {
 	return m.changeHolds(func(held excluded.Packages) excluded.Packages {
-		return slices.DeleteFunc(held, func(entry string) bool { return slices.Contains(entries, entry) })
+		return slices.DeleteFunc(held, func(entry string) bool { return slices.Contains(asHolds(entries), entry) })
 	})
 }
 
