@@ -60,9 +60,6 @@ func (w Workload) IsStopped() bool {
 // Container returns the engine's name for a container.
 func (w Workload) Container() string { return strings.TrimPrefix(w.Name, containerPrefix) }
 
-// Word returns the name without a space, as api.ExecutionLog.EndedServices has it.
-func (w Workload) Word() string { return strings.Replace(w.Name, " ", ":", 1) }
-
 // ContainerName returns the name of a container's workload.
 func ContainerName(container string) string { return containerPrefix + container }
 
