@@ -22,9 +22,9 @@ func TestWhatStartsAContainer(t *testing.T) {
 		"podman-compose has no unit":  {container: ofUnit, enabled: true, byAgent: true},
 		"Quadlet":                     {container: ofUnit, unit: system.Service{Name: "web.service", Running: true, Enabled: true}, enabled: true},
 		"Quadlet, started by hand":    {container: ofUnit, unit: system.Service{Name: "web.service", Running: true}},
-		"Docker":                      {container: docker, unit: system.Service{Name: DockerUnit, Enabled: true}, enabled: true},
-		"Docker with only its socket": {container: docker, unit: system.Service{Name: DockerUnit, Enabled: true, BySocket: true}},
-		"Docker, started by hand":     {container: docker, unit: system.Service{Name: DockerUnit, Running: true}},
+		"Docker":                      {container: docker, unit: system.Service{Name: dockerUnit, Enabled: true}, enabled: true},
+		"Docker with only its socket": {container: docker, unit: system.Service{Name: dockerUnit, Enabled: true, BySocket: true}},
+		"Docker, started by hand":     {container: docker, unit: system.Service{Name: dockerUnit, Running: true}},
 	} {
 		now := Snapshot{All: map[string]Workload{c.unit.Name: {Service: c.unit}}}
 		c.container.Name, c.container.Status = "web", "running"

@@ -44,7 +44,7 @@ type Workload struct {
 	gone bool   // a container is missing, and so are all others of its engine
 
 	exitCode int  // of a container
-	byAgent  bool // see Snapshot.LeftToAgent
+	byAgent  bool // see IsLeftToAgent
 }
 
 // stoppedBySignal are the exit codes of a container that SIGINT, SIGKILL or SIGTERM has ended.
@@ -84,7 +84,7 @@ func (r *Record) Look(ctx context.Context, m Machine) (Snapshot, error) {
 	if err != nil {
 		now.EngineErr = fmt.Errorf("the container engine does not answer: %w", err)
 	}
-	docker, hasUnit := now.All[DockerUnit]
+	docker, hasUnit := now.All[dockerUnit]
 	hasContainers := map[string]bool{}
 	for _, id := range slices.Sorted(maps.Keys(containers)) {
 		w := ofContainer(id, containers[id])

@@ -2,7 +2,6 @@ package patches
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -13,17 +12,19 @@ import (
 )
 
 // A service behind a socket, such as Ubuntu's sshd, shows only to its next client that it cannot start, and a canary may have no
-// client for weeks. So the agent starts it for a moment, before and after an install. It tries only what any client in the network
-// could start too.
+// client for weeks. So the agent starts sshd for a moment, before and after an install.
 
 // tryTime is how long a service may take to start or to stop.
 const tryTime = 2 * time.Minute
 
-// idleServices returns the services that wait for a client in the network. Docker is left out: it would start its containers, and
-// rewrite the firewall.
+// safeToTry lists the services whose start changes nothing else, and whose stop leaves their clients connected. That is not true
+// of services in general: libvirt starts guests, Docker rewrites the firewall, and a proxy starts the server behind it.
+var safeToTry = []string{"ssh.service", "sshd.service"}
+
+// idleServices returns those of safeToTry that wait for a client in the network.
 func idleServices(now workloads.Snapshot) (idle []workloads.Workload) {
-	for _, name := range slices.Sorted(maps.Keys(now.All)) {
-		if w := now.All[name]; name == w.Name && w.NetworkSocket != "" && w.Idle() && w.Daemon() && name != workloads.DockerUnit {
+	for _, name := range safeToTry {
+		if w := now.All[name]; name == w.Name && w.NetworkSocket != "" && w.Idle() && w.Daemon() {
 			idle = append(idle, w)
 		}
 	}
@@ -48,7 +49,10 @@ func (p *Installer) recordIdleServices(ctx context.Context, before *workloads.Re
 
 // tryIdleServices starts the recorded services that are idle after the install. One that fails stays so, for the checks to find.
 func (p *Installer) tryIdleServices(ctx context.Context, w *serviceWait) {
-	if w.rebooted && w.before.Only(func(was workloads.Workload) bool { return was.BySocket }) != nil {
+	if !slices.ContainsFunc(safeToTry, w.before.Ran) {
+		return
+	}
+	if w.rebooted {
 		workloads.AwaitBoot(ctx, p.host.Machine)
 	}
 	now, _ := w.before.Look(ctx, p.host.Machine) // the checks report an error
