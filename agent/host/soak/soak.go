@@ -200,6 +200,7 @@ func (s *Soak) findDown(now workloads.Snapshot) {
 		case fate == workloads.Died || fate == workloads.NewFailure:
 			s.down = append(s.down, name)
 		case fate != workloads.Stopped || !w.Enabled:
+		case w.IsLeftToAgent() && !s.Starting.IsZero(): // nothing starts it after a power cut or a reboot by hand
 		case w.Engine == "":
 			s.down = append(s.down, name)
 		case s.replacing[name].IsZero():

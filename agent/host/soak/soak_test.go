@@ -56,6 +56,13 @@ func (m *machine) shop(id, status string, exitCode int) {
 
 func runsShop(m *machine) { m.shop("c1", "running", 0) }
 
+// byPodman gives Podman one container that should always run.
+func byPodman(status string, exitCode int) func(*machine) {
+	return func(m *machine) {
+		m.containers["c1"] = system.Container{Name: "db", Engine: "podman", Status: status, ExitCode: exitCode, Permanent: true}
+	}
+}
+
 // shopBecomes changes the container at a second, and lets a new one run from another on.
 func shopBecomes(status string, exitCode, from, to int) func(*machine, int) {
 	return func(m *machine, second int) {
@@ -110,6 +117,18 @@ func TestLook(t *testing.T) {
 		"container ends by itself": {before: func(m *machine) { m.container(0) }, at: func(m *machine, _ int) {
 			m.containers["c1"] = system.Container{Name: "db", Engine: "podman", Status: "exited", ExitCode: 127}
 		}},
+		"Podman's container after a power cut": {
+			before: byPodman("running", 0), booted: true,
+			at: func(m *machine, _ int) { byPodman("created", 0)(m) },
+		},
+		"Podman's container cannot start at a boot": {
+			before: byPodman("running", 0), booted: true,
+			at: func(m *machine, _ int) { byPodman("exited", 127)(m) }, problem: "services have stopped: container db", died: true,
+		},
+		"Podman's container stops without a boot": {
+			before: byPodman("running", 0),
+			at:     func(m *machine, _ int) { byPodman("exited", 0)(m) }, problem: "services have stopped: container db",
+		},
 		"engine breaks": {
 			before: func(m *machine) { m.container(0) },
 			at:     func(m *machine, _ int) { m.engineDown = true }, problem: "the container engine does not answer: no storage",
