@@ -95,7 +95,7 @@ func (p *Installer) decideReboot(ctx context.Context, job *install.Job) (install
 		return install.RestartSystem, nil
 	}
 	if why == nil {
-		fmt.Fprintln(&job.Out, "The package manager has not said whether the machine needs a reboot; dnf needs the package dnf-utils for that.")
+		fmt.Fprintln(&job.Out, "The package manager has not said whether the machine needs a reboot; dnf needs dnf-plugins-core or dnf5-plugins for that.")
 	}
 	return install.RestartNone, nil
 }
