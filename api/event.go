@@ -191,7 +191,7 @@ const (
 	// EventRebootDeferred (warning) opens when machines have left out a reboot, because they would not come back as they
 	// are. It is resolved when they have rebooted, or the reason has gone.
 	EventRebootDeferred EventKind = "reboot_deferred"
-	// EventServicesEnded (warning) opens when an agent up to 1.2.0 has rebooted, and so ended a service that is not
+	// EventServicesEnded (warning) opens when an outdated agent has rebooted, and so ended a service that is not
 	// enabled. It is resolved by "redflag events resolve".
 	EventServicesEnded EventKind = "services_ended"
 	// EventAgentsRestarting (warning) opens when an agent has restarted four times, each within ten minutes of the

@@ -15,7 +15,7 @@ type ExecutionLog struct {
 	// Patches is what a patch set has changed, or would change.
 	Patches *PatchResult `json:"patches,omitempty" cbor:"6,keyasint,omitempty"`
 	// EndedServices are the services that are not enabled, and that the command's reboot has ended. A container
-	// is named as "container:NAME". Only agents up to 1.2.0 report them: later ones defer such a reboot.
+	// is named as "container:NAME". Only outdated agents report them: current ones defer such a reboot.
 	EndedServices []string `json:"ended_services,omitempty" cbor:"7,keyasint,omitempty"`
 }
 
