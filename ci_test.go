@@ -66,7 +66,9 @@ func TestEveryGuardIsOneTest(t *testing.T) {
 		require.Len(t, fields, 2, "a line of .ci/guards has a package and a test")
 		test, subtest, _ := strings.Cut(fields[1], "/")
 		require.Equal(t, fields[:1], packagesOf[test], "the packages with the test %s", test)
-		namesSubtest := func(file string) bool { return strings.Contains(contentOf(t, file), strconv.Quote(subtest)) }
+		namesSubtest := func(file string) bool { // go test writes the spaces in a name as underscores
+			return strings.Contains(strings.ReplaceAll(contentOf(t, file), " ", "_"), strconv.Quote(subtest))
+		}
 		require.True(t, subtest == "" || slices.ContainsFunc(filesLike(t, fields[0]+"/*_test.go"), namesSubtest), "there is no subtest %s", fields[1])
 	}
 }
