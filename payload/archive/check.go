@@ -63,7 +63,7 @@ func Unchanged(dir string, list io.Reader) (paths []string, err error) {
 	for lines := json.NewDecoder(list); ; {
 		var e Entry
 		if lines.Decode(&e) != nil {
-			return paths, nil //nolint:nilerr // see above
+			return paths, nil
 		}
 		if !e.Mode.IsDir() && e.differs(root) == "" && (e.Hard == "" || same[e.Hard]) {
 			same[e.Path] = true

@@ -37,7 +37,7 @@ func (p *Installer) recordIdleServices(ctx context.Context, before *workloads.Re
 		if slices.Contains(before.Failed, w.Name) {
 			continue
 		}
-		if p.starts(ctx, w) {
+		if p.canStart(ctx, w) {
 			before.Demand(w)
 		} else {
 			before.Excuse(w.Name)
@@ -57,14 +57,14 @@ func (p *Installer) tryIdleServices(ctx context.Context, w *serviceWait) {
 	}
 	now, _ := w.before.Look(ctx, p.host.Machine) // the checks report an error
 	for _, idle := range idleServices(now) {
-		if w.before.Ran(idle.Name) && p.starts(ctx, idle) {
+		if w.before.Ran(idle.Name) && p.canStart(ctx, idle) {
 			makeIdle(ctx, idle)
 		}
 	}
 }
 
-// starts starts a service, and reports whether it is still free of failures a moment later.
-func (p *Installer) starts(ctx context.Context, w workloads.Workload) bool {
+// canStart starts a service, and reports whether it is still free of failures a moment later.
+func (p *Installer) canStart(ctx context.Context, w workloads.Workload) bool {
 	if systemctl(ctx, "start", "--", w.Name) != nil || !backoff.Sleep(ctx, install.ServicesPause) {
 		return false
 	}
