@@ -83,8 +83,8 @@ func TestLimitedRoleSignsOnlyPatchSets(t *testing.T) {
 // A new field of a target or of a patch set can be a way round the limit. Decide about it, then list it here.
 func TestEveryFieldOfAPatchSetIsConsidered(t *testing.T) {
 	for want, value := range map[string]any{
-		"Name Version FileName InfoHash PieceLength Install Coding For ApprovedFor Compact":                                                                  api.TargetCustom{},
-		"Frozen Indexes Packages Removals RemoveUnused RebootForServices Closed Skipped Policy Base CatchUp Passes PassesIfExcluded Excepted TooNew Upgrade": api.PatchSet{},
+		"Name Version FileName InfoHash PieceLength Install Coding For ApprovedFor Compact":                                                                         api.TargetCustom{},
+		"Frozen Indexes Packages Removals RemoveUnused RebootForServices Closed Skipped Policy Base CatchUp Passes PassesIfExcluded Excepted Except TooNew Upgrade": api.PatchSet{},
 		"Content Signature Lists Releases":   api.FrozenIndex{},
 		"Name Arch Version Security Content": api.PatchPackage{},
 		"From To Plans":                      api.ReleaseUpgrade{}, // agents refuse it in a confined install
