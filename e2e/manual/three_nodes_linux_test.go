@@ -68,7 +68,7 @@ func (s shop) losesTheLeaderInARollout(you *machine) {
 
 // createsNoSecondCluster deletes the data of the stopped first node, whose configuration nobody has edited.
 func createsNoSecondCluster(first *machine) {
-	first.run("rm -r /var/lib/{,private/}redflag-node; : >" + systemdtest.Log + "; systemctl start redflag-node")
+	first.run("rm -r /var/lib/redflag-node; : >" + systemdtest.Log + "; systemctl start redflag-node")
 	const advice = "redflag nodes remove eu1"
 	first.await("cat "+systemdtest.Log, advice)
 	require.Contains(first.t, first.run("! redflag node install-service"), advice)
