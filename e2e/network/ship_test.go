@@ -240,7 +240,7 @@ func TestCrewHasTheLastWord(t *testing.T) {
 	require.NoError(t, os.WriteFile(hook, []byte("#!/bin/sh\necho on watch; exit 75\n"), 0o700))
 	payload := m.fresh("1", 1000)
 	var r harness.Rollout
-	m.RunJSON(&r, "rollout", "create", "app", "--version", "1", "--to", "all", "--override-holds-after", "1s")
+	m.RunJSON(&r, "rollout", "create", "app", "--version", "1", "--to", "all", "--wave", "100%", "--per-site", "0", "--override-holds-after", "1s")
 	m.Eventually("the office is overruled", func() bool { return m.has(payload, "office1") })
 	for id, reason := range map[string]string{"ship1": "entering port", "ship2": "on watch"} {
 		m.Eventually(id+" says whom it waits for", func() bool {
