@@ -145,7 +145,7 @@ func (m *meteredStep) explain(ctx context.Context, s *setup, name string) error 
 	} else {
 		s.sayf("  %s: the data cap is for the whole site %s, with %s", name, site.Name, cli.Counted(site.Machines, "machine"))
 	}
-	if m.capped[name] {
+	if m.capped[name] && site.MonthlyLimit == 0 { // a cap that exists may always be changed
 		return s.checkNoVoter(ctx, name, site.Nodes)
 	}
 	return nil
