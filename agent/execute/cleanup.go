@@ -16,7 +16,9 @@ func (e *Executor) cleanUp(t *task, state api.State) {
 			t.log.Warn("packages that the policy leaves out not recorded", telemetry.KeyError, err)
 		}
 	}
-	e.pruneVersions(t)
+	if e.pruneVersions(t) {
+		e.reportEdits(t)
+	}
 	if err := e.journal.ReleaseDownload(&t.cmd, state); err != nil {
 		t.log.Warn("download not released", telemetry.KeyError, err)
 	}
@@ -24,17 +26,18 @@ func (e *Executor) cleanUp(t *task, state api.State) {
 }
 
 // pruneVersions removes staged and old versions of a task's artifact, if the task has the exclusive use of the artifact's files.
-func (e *Executor) pruneVersions(t *task) {
+// It reports whether the task has that.
+func (e *Executor) pruneVersions(t *task) bool {
 	e.mu.Lock()
 	owns := t.hasRight(useOfFiles)
 	e.mu.Unlock()
 	if !owns {
-		return
+		return false
 	}
 	if err := e.versions.Prune(t.cmd.Artifact); err != nil {
 		t.log.Warn("removing old versions failed", telemetry.KeyError, err)
 	}
-	e.reportEdits(t)
+	return true
 }
 
 // reportEdits adds to a task's result where the files are kept that were edited in the versions which it has removed.
