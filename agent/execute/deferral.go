@@ -93,7 +93,7 @@ func (e *Executor) reviewDeferral(ctx context.Context) *deferral {
 	if boot, unknown := e.engine.Host.BootID(); unknown == nil && boot != d.BootID {
 		d, err = nil, os.Remove(e.deferralPath())
 	} else if len(d.Obstacles) > 0 {
-		if left := d.Obstacles.Remaining(e.comeback().All(ctx)); len(left) < len(d.Obstacles) && ctx.Err() == nil {
+		if left := e.comeback().Remaining(ctx, d.Obstacles); len(left) < len(d.Obstacles) && ctx.Err() == nil {
 			d.Obstacles = left
 			err = durable.WriteJSON(e.deferralPath(), d)
 		}

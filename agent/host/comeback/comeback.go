@@ -95,6 +95,15 @@ func (c Check) Fatal() Obstacles {
 	return c.withoutAccepted(all)
 }
 
+// Remaining returns those of some earlier obstacles that still stand. A passphrase can stay for months, so if all of them are
+// fatal, it starts no program.
+func (c Check) Remaining(ctx context.Context, earlier Obstacles) Obstacles {
+	if slices.ContainsFunc(earlier, func(o Obstacle) bool { return o.Kind != Passphrase && o.Kind != BootFiles }) {
+		return earlier.Remaining(c.All(ctx))
+	}
+	return earlier.Remaining(c.Fatal())
+}
+
 // All returns all obstacles. It asks systemd and the container engines.
 func (c Check) All(ctx context.Context) Obstacles {
 	all := c.Fatal()
